@@ -4,6 +4,7 @@ local layer = require "splay.layer"
 -- Returns that layer, and a function that waits for its join.
 return function(scribe)
   local pastry = require "pastry"
+  local defaults = pastry.defaults() -- they follow the population, which may change until the join
   if scribe.p.over == "pastry" and not layer.find "pastry" then
     pastry.new { members = scribe._members }
   end
@@ -13,11 +14,11 @@ return function(scribe)
   end
   return ring, function()
     local changes = { members = scribe._members }
-    for name, default in pairs(pastry.defaults()) do
+    for name, default in pairs(defaults) do
       if scribe.p[name] ~= default then changes[name] = scribe.p[name] end
     end
     ring.node.start(changes)
-    for name in pairs(pastry.defaults()) do
+    for name in pairs(defaults) do
       local own, used = scribe.p[name], ring.p[name]
       -- Scribe uses `timeout` itself, and only passes the other settings on.
       if name ~= "timeout" and type(own) ~= "function" and used ~= nil then

@@ -291,3 +291,42 @@ fn the_bytes_of_a_batch_are_a_setting() {
         assert!(count(50_000) > 2 * count(5000), "{protocol}");
     }
 }
+
+#[test]
+fn a_byzantine_log_warns_of_a_timeout_below_its_latency() {
+    let workspace = Workspace::with(LOG);
+    for protocol in ["pbft", "hotstuff"] {
+        for (timeout, is_too_short) in [(1, true), (30, false)] {
+            let command = format!(
+                "sim app.lua -n 5 --seed 1 --latency 400ms -- {protocol} 0 1 1 0 {protocol}.timeout={timeout}"
+            );
+            let err = splay(&workspace, &command).ended(0).err;
+            assert_eq!(err.contains(&format!("{protocol}.timeout")), is_too_short, "{err}");
+        }
+    }
+}
+
+#[test]
+fn layers_that_share_a_name_and_only_some_members_get_a_warning() {
+    let workspace = Workspace::with(
+        "require('cyclon').start { members = job.position <= 3 and { 1, 2, 3 } or { tonumber(arg[1]), 4, 5, 6 } }
+         require('splay.events').run()",
+    );
+    says(&workspace, "sim app.lua -n 6 --for 1s -- 3", 0, "different `members` but share node 3");
+    let outcome = splay(&workspace, "sim app.lua -n 7 --for 1s -- 7").ended(0);
+    assert!(!outcome.err.contains("warning"), "{outcome:#?}");
+}
+
+#[test]
+fn pbft_replaces_a_dead_primary_although_clients_give_up_early() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local log = require('pbft').start { replicas = 4, apply = function() return 'done' end }
+         events.run(function()
+           events.sleep(6)
+           for _ = 1, log.is_replica and 0 or 20 do print(log:submit(1, 0.5)) end
+         end)",
+    );
+    workspace.write("f", "at 5s crash {2}");
+    says(&workspace, "sim app.lua -n 5 --seed 1 --for 30s --faults f", 0, "true\tdone");
+}

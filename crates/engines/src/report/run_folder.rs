@@ -16,6 +16,7 @@ use crate::failure::Failure;
 use crate::input::churn::ExpandedChurn;
 use crate::input::run_args::{OutputArgs, ResultsArgs};
 use crate::report::assumptions::RestartWarning;
+use crate::report::layer_members::OverlapWarning;
 use crate::report::loaded_program::ProgramRecorder;
 use crate::report::options::Options;
 use crate::report::places::{places_table, site_names};
@@ -80,6 +81,7 @@ impl RunFolder {
         let mut sink = RunSink::open(&run, style, self.started, &self.results)?;
         sink.add_first(ProgramRecorder::new(&options.app, &self.results)?);
         sink.add(RestartWarning::new(run.groups.clone()));
+        sink.add(OverlapWarning::new(run.groups.clone(), run.instances));
         let nodes = match run.engine {
             Engine::Simulator if options.stores_views() => nodes(run.instances, run.first_port),
             Engine::Local if options.stores_views() => loopback_nodes(run.instances, run.first_port)?,

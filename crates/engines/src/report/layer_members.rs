@@ -1,0 +1,67 @@
+//! Warns when nodes disagree about the members of a layer. Layers find each other by name, so two that share a name and a node
+//! exchange messages, and their overlays merge.
+
+use std::collections::BTreeSet;
+
+use splay_model::groups::Groups;
+use splay_model::layer::{self, LayerSettings, Setting};
+use splay_report::InstanceNumber;
+use splay_report::event::{Event, EventKind};
+use splay_report::reporter::{Reporter, ReporterError};
+use splay_report::run_state::RunState;
+use splay_report::warnings::warn;
+
+pub struct OverlapWarning {
+    groups: Groups,
+    instances: u32,
+    seen: Vec<LayerSettings>,
+    warned: BTreeSet<String>,
+}
+
+impl OverlapWarning {
+    pub fn new(groups: Groups, instances: u32) -> OverlapWarning {
+        OverlapWarning { groups, instances, seen: Vec::new(), warned: BTreeSet::new() }
+    }
+
+    fn positions(&self, members: Option<&Setting>) -> BTreeSet<InstanceNumber> {
+        let all = 1..=self.instances;
+        match members {
+            Some(Setting::Positions(positions)) => positions.iter().copied().collect(),
+            Some(Setting::Text(name)) => all
+                .filter(|node| self.groups.member(*node).is_some_and(|(group, _)| group == name.as_str()))
+                .collect(),
+            _ => all.collect(),
+        }
+    }
+
+    /// A node that is a member of both layers, if they have the same name but not the same members.
+    fn disputed_node(&self, one: &LayerSettings, other: &LayerSettings) -> Option<InstanceNumber> {
+        let members = [one, other].map(|layer| layer.settings.get("members"));
+        if one.name != other.name || members[0] == members[1] {
+            return None;
+        }
+        let [one, other] = members.map(|members| self.positions(members));
+        one.intersection(&other).next().copied().filter(|_| one != other)
+    }
+}
+
+impl Reporter for OverlapWarning {
+    fn on_event(&mut self, event: &Event) -> Result<(), ReporterError> {
+        if let EventKind::Layer { layer } = &event.what
+            && layer::record(&mut self.seen, layer)
+            && let Some(node) = self.seen.iter().find_map(|other| self.disputed_node(layer, other))
+            && self.warned.insert(layer.name.clone())
+        {
+            warn(&format!(
+                "two layers named `{}` have different `members` but share node {node}, so their messages get mixed up; \
+                 give one of them another `name` on all of its members",
+                layer.name
+            ));
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, _run_state: &RunState) -> Result<(), ReporterError> {
+        Ok(())
+    }
+}
