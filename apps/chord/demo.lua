@@ -23,8 +23,7 @@
 --    the node responsible for it in this ring. Hunts include joins and leaves, and
 --    `splay hunt --permanent` checks that the ring closes again without the dead nodes.
 require "splay.base"
-local dht, parallel, proof = require "splay.dht", require "splay.parallel", require "splay.proof"
-local nodes, rpc = require "splay.nodes", require "splay.urpc"
+local nodes, proof, rpc = require "splay.nodes", require "splay.proof", require "splay.urpc"
 
 job = job or require("splay.utils").generate_job(arg[1], arg[2], 20001)
 
@@ -46,38 +45,7 @@ function state()
     predecessor = _G.predecessor and _G.predecessor.id, nodes = known }
 end
 
--- Whether each node of a ring, in the order of identifiers, has its neighbours on both sides.
-local function closed(ring)
-  for i, node in ipairs(ring) do
-    local after = ring[i % #ring + 1]
-    if node.successor ~= after.id or after.predecessor ~= node.id then
-      return nil, ("%s and %s are not neighbours"):format(nodes.name(node), nodes.name(after))
-    end
-  end
-  return true
-end
-
--- Whether a lookup finds the first node from the key on.
-local function lookup_agrees(ring)
-  local key, owner = math.random(0, 2 ^ 31) * 2 ^ (m - 31) % 2 ^ m, ring[1]
-  for i = #ring, 1, -1 do
-    if ring[i].id >= key then owner = ring[i] end
-  end
-  local found = _G.find_successor(key)
-  return found and found.id == owner.id
-end
-
-local function property()
-  local ring = proof.explore(rpc, n, "state", p.timeout)
-  local there = nodes.population()
-  if #ring ~= there then return nil, ("%d of %d nodes"):format(#ring, there) end
-  table.sort(ring, function(a, b) return a.id < b.id end)
-  local ok, reason = closed(ring)
-  if not ok then return nil, reason end
-  local right = parallel.times(20, function() return lookup_agrees(ring) or nil end)
-  if misc.size(right) < 20 then return nil, misc.size(right) .. " of 20 lookups" end
-  return true, #ring .. " nodes", ring
-end
+local function property() return require "chord.verdict"(n, m, _G.find_successor, p.timeout) end
 
 return function(chord)
   local node = chord.new {

@@ -18,6 +18,10 @@ local error, ipairs, pairs, setmetatable = error, ipairs, pairs, setmetatable
 local getmetatable, tostring, type = getmetatable, tostring, type
 local concat, remove, sort = table.concat, table.remove, table.sort
 
+-- Only the first instance needs to run the rest of the file.
+local loaded_once = base.common("metatable of splay.layer", function() return {} end)
+if loaded_once[1] then return setmetatable({}, loaded_once[1]) end
+
 local M = {}
 
 local WARNING_SECONDS = 60 -- of a wait for a layer that is not ready
@@ -413,7 +417,7 @@ function Layer:below(...)
   local members = self._members
   if members and not require("splay.layer_members").are_same(members, below._members) then
     local text = "%s cannot run over %s, which has other `members`; start a second %s with "
-      .. "another `name`, and pass it as `over`"
+      .. "another `name` on every member, and pass it as `over`"
     error(text:format(self.name, below.name, below.name), 0)
   end
   self.p.over, self._members = below, below._members
@@ -657,4 +661,5 @@ local common = base.common("splay.layer", function()
   local function refuse() error("cannot change the module splay.layer", 2) end
   return setmetatable({}, { __index = M, __newindex = refuse })
 end)
-return setmetatable({}, getmetatable(common))
+loaded_once[1] = getmetatable(common)
+return setmetatable({}, loaded_once[1])

@@ -14,7 +14,7 @@
 ---
 --- Since: 0.1
 local core = require "splay.check_core"
-local nodes, parallel = require "splay.nodes", require "splay.parallel"
+local nodes = require "splay.nodes" -- only the judge loads splay.parallel, which saves memory
 
 local M = {}
 
@@ -45,6 +45,7 @@ local NEVER = 24 * 3600
 ---@return string? reason
 function M.alive(rpc, crash, list, timeout)
   list = list or _G.job.nodes
+  local parallel = require "splay.parallel"
   local times = parallel.each(list, function(node) return rpc.ping(node, timeout or 3) end)
   local found = {}
   for i = 1, #list do
@@ -78,6 +79,7 @@ end
 ---@param timeout number? how long to wait for each node, in seconds; defaults to 3
 ---@return table[] answers the nodes' replies, in order of discovery
 function M.explore(rpc, first, call, timeout)
+  local parallel = require "splay.parallel"
   local found, known, level = {}, { [nodes.name(first)] = true }, { first }
   while #level > 0 do
     local answers, next_level = parallel.ask(rpc, level, call, timeout), {}
@@ -157,7 +159,7 @@ local function are_faults_over() return (core.judge_after() or 0) == 0 end
 local function dismiss(rpc, list)
   for _ = 1, 2 do
     local silent = {}
-    parallel.each(list, function(node)
+    require("splay.parallel").each(list, function(node)
       local ok, reason = rpc.acall(node, { "events.exit" }, 2)
       if not ok and reason ~= "connection refused" then silent[#silent + 1] = node end
     end)
