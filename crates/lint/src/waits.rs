@@ -2,8 +2,10 @@
 //! lost. In `t[#t + 1] = f()`, Lua reads the index before it calls `f`; the same holds for `x` in `x = x +
 //! f()`, unless it is a local variable of the function itself.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
-use std::sync::OnceLock;
+use std::cell::RefCell;
+use std::collections::{HashMap, HashSet};
+
+use splay_reference::catalogue::{entries, select};
 
 use crate::calls::RPC_MODULES;
 use crate::names::{Module, Names, path, root};
@@ -17,17 +19,28 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     walk_block(&mut seeker, &view.chunk.body);
 }
 
-/// Library functions that may suspend the calling thread, by module and name.
-fn waiting_functions() -> &'static BTreeSet<(String, String)> {
-    static FUNCTIONS: OnceLock<BTreeSet<(String, String)>> = OnceLock::new();
-    FUNCTIONS.get_or_init(|| {
-        let catalogue = splay_reference::catalogue::catalogue();
-        let annotated = splay_reference::catalogue::entries(&catalogue).filter(|(_, entry)| entry.waits);
-        let annotated = annotated.map(|(module, entry)| (module.to_owned(), entry.name.clone()));
-        let remote = ["call", "acall", "a_call", "ecall", "ping"];
-        let remote =
-            RPC_MODULES.iter().flat_map(|module| remote.map(|name| (module.to_string(), name.to_owned())));
-        annotated.chain(remote).chain([("coroutine".to_owned(), "yield".to_owned())]).collect()
+/// The functions of a library that may suspend the calling thread.
+fn waiting_functions(module: &str) -> Vec<String> {
+    let documentation = select(&|name| name == module);
+    let annotated =
+        entries(&documentation).filter(|(_, entry)| entry.waits).map(|(_, entry)| entry.name.as_str());
+    let others: &[&str] = match module {
+        "coroutine" => &["yield"],
+        _ if RPC_MODULES.contains(&module) => &["call", "acall", "a_call", "ecall", "ping"],
+        _ => &[],
+    };
+    annotated.chain(others.iter().copied()).map(str::to_owned).collect()
+}
+
+/// Reading the documentation of every library would take longer than a small simulation, so each is read on first use.
+fn is_waiting_function(module: String, name: &str) -> bool {
+    thread_local!(static BY_MODULE: RefCell<HashMap<String, Vec<String>>> = RefCell::default());
+    BY_MODULE.with_borrow_mut(|known| {
+        known
+            .entry(module)
+            .or_insert_with_key(|module| waiting_functions(module))
+            .iter()
+            .any(|one| one == name)
     })
 }
 
@@ -111,9 +124,7 @@ fn called(names: &Names, call: &Call) -> Callee {
         return Callee::Own(names.functions(&Expr { at: callee.at, kind: field }));
     }
     match names.member(callee) {
-        Some((module, name)) if waiting_functions().contains(&(module.canonical(), name.clone())) => {
-            Callee::Waits
-        }
+        Some((module, name)) if is_waiting_function(module.canonical(), &name) => Callee::Waits,
         _ => Callee::Own(names.functions(callee)),
     }
 }

@@ -33,14 +33,19 @@ pub type Named = (&'static str, Module);
 
 /// All modules that an application may require, by name, then the globals.
 pub fn catalogue() -> Vec<Named> {
+    select(&|_| true)
+}
+
+/// The part of the catalogue whose names are wanted. It parses only their sources.
+pub fn select(is_wanted: &dyn Fn(&str) -> bool) -> Vec<Named> {
     splay_services::init();
     let read = |source: &[u8]| parse(&String::from_utf8_lossy(source));
     let mut modules: Vec<Named> = sources()
         .iter()
-        .filter(|(name, _)| part(name).is_none())
+        .filter(|(name, _)| is_wanted(name) && part(name).is_none())
         .map(|(name, source)| (*name, read(source)))
         .collect();
-    modules.push((GLOBALS, Module::default()));
+    modules.extend(is_wanted(GLOBALS).then(|| (GLOBALS, Module::default())));
     let mut add = |name: &str, part: Module, main: bool| {
         let (_, module) =
             modules.iter_mut().find(|(have, _)| *have == name).expect("parts are of modules that exist");
@@ -58,7 +63,9 @@ pub fn catalogue() -> Vec<Named> {
     };
     for part in parts() {
         let (_, source) = sources().iter().find(|(name, _)| *name == part.name).expect("parts are sources");
-        for (position, module) in part.documented_in.iter().enumerate() {
+        for (position, module) in
+            part.documented_in.iter().enumerate().filter(|(_, module)| is_wanted(module))
+        {
             let mut parsed = read(source);
             if part.methods_only {
                 parsed.entries.retain(|entry| entry.class().is_some());
@@ -72,7 +79,7 @@ pub fn catalogue() -> Vec<Named> {
             add(module, parsed, main);
         }
     }
-    for (file, module) in NATIVE {
+    for (file, module) in NATIVE.iter().filter(|(_, module)| is_wanted(module)) {
         add(module, parse(annotations(file)), *module == GLOBALS);
     }
     modules
