@@ -123,3 +123,10 @@ fn a_missing_remote_function_is_named_but_a_nil_variable_is_not() {
     assert!(stderr("'get_' .. 'total'").contains("warning: a remote call to `get_total` returned nothing"));
     assert!(!stderr("'leader'").contains("warning"));
 }
+
+#[test]
+fn an_inline_fault_without_a_time_is_explained() {
+    let outcome =
+        splay(&Workspace::with("print 'x'"), &["sim", "app.lua", "--faults", "crash node 2"]).ended(3);
+    assert!(outcome.err.contains("starts with a time"), "{outcome:?}");
+}

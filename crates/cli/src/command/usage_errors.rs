@@ -62,6 +62,9 @@ fn text(error: &clap::Error, kind: ContextKind) -> Option<&str> {
 
 fn unknown_command(error: &clap::Error, command: &clap::Command) -> Option<String> {
     let word = text(error, ContextKind::InvalidSubcommand)?;
+    if word.ends_with(".lua") && command.find_subcommand("sim").is_some() {
+        return Some(format!("there is no command `{word}`; did you mean `splay run {word}`?"));
+    }
     let names = command.get_subcommands().filter(|one| !one.is_hide_set()).map(clap::Command::get_name);
     let hint = most_similar(word, names).map_or(String::new(), |name| format!("; did you mean `{name}`?"));
     Some(format!("there is no command `{word}`{hint}"))
@@ -97,9 +100,12 @@ fn unknown_argument(error: &clap::Error, command: &clap::Command, words: &[Strin
     }
     let takes_more = command.get_positionals().any(clap::Arg::is_last_set);
     if takes_more && !argument.starts_with('-') {
+        let is_count = argument.parse::<u32>().is_ok() && option("instances").is_some();
+        let count =
+            if is_count { format!("; for {argument} instances, use `-n {argument}`") } else { String::new() };
         return Some(format!(
             "unexpected argument '{argument}' found; arguments for the application come after \
-             `--`: `-- {argument}`"
+             `--`: `-- {argument}`{count}"
         ));
     }
     None
@@ -157,6 +163,7 @@ mod tests {
         }
         let line = explained(&["run", "a.lua", "fanout=1"]);
         assert!(line.contains("come after `--`: `-- fanout=1`"), "{line}");
+        assert!(explained(&["sim", "a.lua", "3"]).contains("use `-n 3`"));
         for words in [["sim", "a.lua", "--page", "a.html"], ["sim", "--page", "a.html", "a.lua"]] {
             assert!(explained(&words).contains("`--page=a.html`"), "{words:?}");
         }
@@ -170,6 +177,7 @@ mod tests {
                 format!("there is no command `{word}`; did you mean `{meant}`? (see `splay --help`)");
             assert_eq!(line, expected);
         }
+        assert!(explained(&["a.lua"]).contains("`splay run a.lua`"));
         assert_eq!(explained(&["xyzzy"]), "there is no command `xyzzy` (see `splay --help`)");
         assert!(
             explained(&["topology", "shwo", "a"])
