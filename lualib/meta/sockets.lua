@@ -327,7 +327,7 @@ Udp.getfamily = Tcp.getfamily
 
 --- Returns the socket's file descriptor, or -1 if it doesn't have one.
 ---
---- `c:getfd()  --> such as 12`
+--- `c:getfd()  --> e.g. 12`
 ---@return integer
 function Tcp:getfd() end
 Udp.getfd = Tcp.getfd

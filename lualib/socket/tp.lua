@@ -136,7 +136,7 @@ function Connection:receive(pattern) return self.c:receive(pattern) end
 
 --- Returns the file descriptor, for use by `socket.select`.
 ---
---- `c:getfd()  --> such as 12`
+--- `c:getfd()  --> e.g. 12`
 ---@return integer
 function Connection:getfd() return self.c:getfd() end
 

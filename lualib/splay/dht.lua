@@ -69,7 +69,7 @@ end
 
 --- Returns a random identifier.
 ---
---- `dht.random_id(16)  --> such as "07c3"`
+--- `dht.random_id(16)  --> e.g. "07c3"`
 ---@param bits integer? a multiple of 4, default 160
 ---@return string id
 function M.random_id(bits)

@@ -265,7 +265,7 @@ M.stats = M.infos
 
 --- Returns the number of threads that are ready to run.
 ---
---- `events.count_threads()  --> such as 0`
+--- `events.count_threads()  --> e.g. 0`
 ---@return integer
 function M.count_threads()
   local _, runnable = core.counts()

@@ -14,14 +14,14 @@ local M = {}
 
 --- Returns the current time in seconds since the Unix epoch, including the fractional part.
 ---
---- `misc.time()  --> such as 1700000000.123456`
+--- `misc.time()  --> e.g. 1700000000.123456`
 ---@return number seconds
 function M.time() return 0 end
 M.time = core.time
 
 --- Returns the current time as whole seconds since the Unix epoch, plus microseconds.
 ---
---- `misc.ctime()  --> such as 1700000000, 123456`
+--- `misc.ctime()  --> e.g. 1700000000, 123456`
 ---@return integer seconds
 ---@return integer microseconds
 function M.ctime() return 0, 0 end
@@ -129,7 +129,7 @@ function M.empty(t) return next(t) == nil end
 
 --- Returns a table's keys as an array, in no particular order.
 ---
---- `misc.table_keyset({ a = 1, b = 2 })  --> such as { "a", "b" }`
+--- `misc.table_keyset({ a = 1, b = 2 })  --> e.g. { "a", "b" }`
 ---@param t table
 ---@return any[]
 function M.table_keyset(t)
@@ -140,7 +140,7 @@ end
 
 --- Returns a random element of an array.
 ---
---- `misc.random_pick_one({ "a", "b" })  --> such as "b"`
+--- `misc.random_pick_one({ "a", "b" })  --> e.g. "b"`
 ---@generic T
 ---@param a T[]
 ---@return T? # nil if the array is empty
@@ -153,8 +153,8 @@ local pick_one = M.random_pick_one
 
 --- Returns a random element of an array, or an array of `n` elements sampled without replacement.
 ---
---- `misc.random_pick({ 1, 2, 3 })  --> such as 2`
---- `misc.random_pick({ 1, 2, 3 }, 2)  --> such as { 3, 1 }`
+--- `misc.random_pick({ 1, 2, 3 })  --> e.g. 2`
+--- `misc.random_pick({ 1, 2, 3 }, 2)  --> e.g. { 3, 1 }`
 ---@param a any[]
 ---@param n integer? number of elements to pick, capped at the length of the array
 ---@return any
@@ -165,7 +165,7 @@ end
 
 --- Returns a shuffled copy of an array.
 ---
---- `misc.shuffle({ 1, 2, 3 })  --> such as { 2, 3, 1 }`
+--- `misc.shuffle({ 1, 2, 3 })  --> e.g. { 2, 3, 1 }`
 ---@generic T
 ---@param a T[]
 ---@return T[]

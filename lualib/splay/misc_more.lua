@@ -8,7 +8,7 @@ local M = {}
 
 --- Returns a string of random letters and digits.
 ---
---- `misc.random_string(4)  --> such as "x7Qd"`
+--- `misc.random_string(4)  --> e.g. "x7Qd"`
 ---@param n integer length of the string
 ---@return string
 function M.random_string(n)

@@ -162,7 +162,7 @@ end
 ---
 --- ```lua
 --- net.server(20201, function(s) s:send("hello\n") end, 10)
----   --> such as "thread: 0x1000000000000001"
+---   --> e.g. "thread: 0x1000000000000001"
 --- socket.connect("127.0.0.1", 20201):receive()  --> "hello"
 --- ```
 ---

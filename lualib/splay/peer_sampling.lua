@@ -15,7 +15,7 @@
 --- local sampling = peer_sampling.new { me = job.me, rpc = rpc }
 --- function exchange_views(received) return sampling:answer(received) end
 --- sampling:start(job.nodes)
---- sampling:peer()  --> such as { ip = "127.0.0.1", port = 20003, age = 0 }
+--- sampling:peer()  --> e.g. { ip = "127.0.0.1", port = 20003, age = 0 }
 --- sampling:stop()
 --- ```
 ---

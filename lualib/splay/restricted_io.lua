@@ -854,7 +854,7 @@ end
 --- ```lua
 --- io.clean()
 --- io.open("a", "w"):write("text")
---- io.stats()  --> such as 1, 4, 1
+--- io.stats()  --> e.g. 1, 4, 1
 --- ```
 ---@return integer files
 ---@return integer size

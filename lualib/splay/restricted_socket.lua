@@ -51,7 +51,7 @@ function M.limits() return core.limits() end
 
 --- Returns the number of bytes sent and received, and the number of open TCP and UDP sockets.
 ---
---- `socket.stats()  --> such as 0, 0, 0, 0`
+--- `socket.stats()  --> e.g. 0, 0, 0, 0`
 ---@return integer total_sent
 ---@return integer total_received
 ---@return integer total_tcp_sockets

@@ -9,7 +9,7 @@ local M, core = require "splay.rpc_common"("rpc", { default_timeout = 60 })
 
 --- Returns the number of calls made so far.
 ---
---- `rpc.stats()  --> such as 3`
+--- `rpc.stats()  --> e.g. 3`
 ---@return integer
 M.stats = core.calls
 
@@ -29,7 +29,7 @@ M.offer = core.offer
 
 --- Returns a summary of the module's activity.
 ---
---- `rpc.infos()  --> such as "Number of RPCs: 3"`
+--- `rpc.infos()  --> e.g. "Number of RPCs: 3"`
 ---@return string
 function M.infos()
   return "Number of RPCs: " .. core.calls()

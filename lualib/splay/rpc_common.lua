@@ -93,7 +93,7 @@ return function(mode, settings)
   --- function add(a, b) return a + b end
   --- rpc.server(20100)
   --- local node = { ip = "127.0.0.1", port = 20100 }
-  --- rpc.ping(node)  --> such as 0.0002
+  --- rpc.ping(node)  --> e.g. 0.0002
   --- ```
   ---
   --- Errors: `nil, "reason"`, where the reason is "timeout", "connection refused" or similar.

@@ -20,7 +20,7 @@ local M, core = require "splay.rpc_common"("rpcq", {
 
 --- Returns the module's activity counters.
 ---
---- `rpcq.stats()  --> such as 3, 1, 1, 1, 0, 0`
+--- `rpcq.stats()  --> e.g. 3, 1, 1, 1, 0, 0`
 ---@return integer rpcs number of calls made
 ---@return integer known_peers number of peers that the module is tracking
 ---@return integer connected number of open connections

@@ -113,7 +113,7 @@ M.sleep = core.sleep
 
 --- Returns the time in seconds since the Unix epoch (1970), including fractions of a second.
 ---
---- `socket.gettime()  --> such as 1700000000.123456`
+--- `socket.gettime()  --> e.g. 1700000000.123456`
 ---@return number seconds
 M.gettime = core.gettime
 

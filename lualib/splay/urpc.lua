@@ -29,13 +29,13 @@ local M, core = require "splay.rpc_common"("urpc", {
 
 --- Returns the number of calls made so far.
 ---
---- `urpc.stats()  --> such as 3`
+--- `urpc.stats()  --> e.g. 3`
 ---@return integer
 M.stats = core.calls
 
 --- Returns a summary of the module's activity.
 ---
---- `urpc.infos()  --> such as "Number of URPCs: 3"`
+--- `urpc.infos()  --> e.g. "Number of URPCs: 3"`
 ---@return string
 function M.infos()
   return "Number of URPCs: " .. core.calls()

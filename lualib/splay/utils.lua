@@ -56,7 +56,7 @@ end
 
 --- Parses command-line arguments of the form `name=value` into a table.
 ---
---- `utils.args().port  --> "20000"` after `splay lua app.lua port=20000`
+--- For example, if you run `splay lua app.lua port=20000`, then `utils.args().port` is `"20000"`.
 ---
 --- `utils.args({ "port=20000" }).port  --> "20000"`
 ---@param list string[]? arguments to parse; defaults to the global `arg`
@@ -130,7 +130,7 @@ M.pk = M.package
 
 --- Runs the garbage collector, then prints or returns Lua's memory usage.
 ---
---- `utils.mem(true)  --> such as 123.4`
+--- `utils.mem(true)  --> e.g. 123.4`
 ---@param ret boolean? if true, return the number instead of printing it
 ---@return number? kilobytes memory in use, in kilobytes
 function M.mem(ret)

@@ -155,7 +155,7 @@ fn ctrl_c_cuts_a_loop_that_never_waits() {
     terminal.shows("true\r\n");
     terminal.shows("> ");
     terminal.type_keys("exit\r");
-    terminal.shows("Ctrl-D leaves");
+    terminal.shows("Ctrl-D exits");
     terminal.shows("> ");
     // The end of the prompt cancels the evaluation too.
     let client =

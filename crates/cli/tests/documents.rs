@@ -132,7 +132,7 @@ fn files_are_completed_as_files() {
     let workspace = Workspace::new();
     let script = Outcome::of(workspace.splay(&["completions", "zsh"])).ended(0).out;
     for line in [
-        "::app -- An application to run first. Its threads go on at the prompt:_files",
+        "::app -- An application to run first. Its threads keep running while the prompt is open:_files",
         ":app -- The application'\\''s Lua file:_files",
         ":_files -/",
     ] {

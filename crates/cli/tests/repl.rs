@@ -86,7 +86,7 @@ fn the_program_may_end_itself() {
 fn lines_are_edited_and_completed() {
     let workspace = Workspace::new();
     let mut terminal = Terminal::start(workspace.path(), &["repl"]);
-    terminal.shows("Ctrl-D leaves");
+    terminal.shows("Ctrl-D exits");
     terminal.shows("> ");
     terminal.type_keys("6 * 8\x7f7\r");
     terminal.shows("42\r\n");
@@ -98,7 +98,7 @@ fn lines_are_edited_and_completed() {
     terminal.type_keys("print('line', i)\r");
     terminal.type_keys("end\r");
     terminal.shows("\t6\r\n");
-    // Ctrl-C drops the line, Ctrl-D leaves. Before the prompt appears, both would be signals of the terminal.
+    // Ctrl-C drops the line, Ctrl-D exits. Before the prompt appears, both would be signals of the terminal.
     terminal.shows("> ");
     terminal.type_keys("print('dropped')\x03");
     terminal.shows("dropped");

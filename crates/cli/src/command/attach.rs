@@ -49,6 +49,6 @@ pub fn execute(args: AttachArgs) -> Result<ExitCode, Failure> {
     if !args.code.is_empty() {
         return prompt::evaluate_all(&session, events, args.code);
     }
-    let banner = format!("instance {} of {} of {}; Ctrl-D leaves it", args.instance, run.instances, run.app);
+    let banner = format!("instance {} of {} of {}; Ctrl-D detaches", args.instance, run.instances, run.app);
     prompt::run_prompt(Arc::new(session), events, &banner)
 }

@@ -74,7 +74,7 @@ pub fn execute(args: LuaArgs) -> Result<ExitCode, Failure> {
             (None, true) => Program::from_source("stdin", b"", current_folder())?,
             _ => program(&args.code, script.as_deref())?,
         };
-        let banner = "Lua 5.1 (LuaJIT); Tab completes, Ctrl-D leaves";
+        let banner = "Lua 5.1 (LuaJIT); Tab completes, Ctrl-D exits";
         return repl::open(Arc::new(program), words.collect(), None, !args.no_jit, banner);
     }
     let program = program(&args.code, script.as_deref())?;

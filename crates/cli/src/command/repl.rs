@@ -52,7 +52,7 @@ Exit status: the value passed to os.exit, 0 on Ctrl-D or end of input, 1 if pipe
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ReplArgs {
-    /// An application to run first. Its threads go on at the prompt.
+    /// An application to run first. Its threads keep running while the prompt is open.
     #[arg(value_name = "APP.lua", value_hint = ValueHint::FilePath, value_parser = shipped::program())]
     app: Option<PathBuf>,
     /// Arguments to pass to the application in `arg`.
@@ -78,7 +78,7 @@ pub fn execute(args: ReplArgs) -> Result<ExitCode, Failure> {
         NodeLists::new("repl".to_owned(), loopback_nodes(1, port)?, ListType::Head, None, Seed::new(0))?;
     let job = lists.job(INSTANCE);
     let banner = format!(
-        "Lua 5.1 (LuaJIT), splay {}; this is {}:{}; Tab completes, Ctrl-D leaves",
+        "Lua 5.1 (LuaJIT), splay {}; this is {}:{}; Tab completes, Ctrl-D exits",
         env!("CARGO_PKG_VERSION"),
         job.me().ip,
         job.me().port

@@ -148,9 +148,9 @@ pub fn run_prompt(
 /// such a global.
 fn hint(code: &str) -> Option<&'static str> {
     match code.trim().trim_end_matches("()") {
-        "exit" | "quit" | "bye" => Some("Ctrl-D leaves"),
+        "exit" | "quit" | "bye" => Some("Ctrl-D exits"),
         "help" | "?" => Some(
-            "this evaluates Lua; Tab completes, Ctrl-C interrupts, Ctrl-D leaves; `splay doc` has the libraries",
+            "this evaluates Lua; Tab completes, Ctrl-C interrupts, Ctrl-D exits; `splay doc` has the libraries",
         ),
         _ => None,
     }

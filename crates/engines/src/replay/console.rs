@@ -103,7 +103,7 @@ pub fn open(
         return prompt::evaluate_all(&console, received_events, code);
     }
     let banner = format!(
-        "instance {instance} of {} of {} at {} of virtual time; :help lists commands, Ctrl-D leaves",
+        "instance {instance} of {} of {} at {} of virtual time; :help lists commands, Ctrl-D exits",
         header.instances,
         header.name,
         duration_text(now)

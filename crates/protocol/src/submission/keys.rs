@@ -60,7 +60,7 @@ pub const KEYS: &[Key] = &[
             "instances",
             "instances",
             "N",
-            "Start N instances [default: 1, or as many as the churn needs]",
+            "Start N instances [default: 1, or the number that the churn schedule requires]",
         ),
         &["nb_splayds"],
     ),
@@ -76,7 +76,7 @@ pub const KEYS: &[Key] = &[
         "seed",
         "seed",
         "S",
-        "Seed placement, node lists, churn and math.random [default: the controller's choice]",
+        "Set the random seed for placement, node lists, churn and math.random [default: the controller's choice]",
     ),
     one(
         RUN,
@@ -105,7 +105,7 @@ pub const KEYS: &[Key] = &[
         "grace_time",
         "grace-time",
         "TIME",
-        "Allow job.on_stop this long to finish when the job is killed [default: 5s]",
+        "Set how long job.on_stop may run when the job is killed [default: 5s]",
     ),
     one(
         INSTANCES,
@@ -208,7 +208,7 @@ pub const KEYS: &[Key] = &[
         "F",
         "Reserve F times as many seats as the job needs, keeping the extra ones as spares; F is from 1 to 10 [default: 1.25]",
     ),
-    one(PLACEMENT, "exclusive", "exclusive", "", "Keep other jobs off this job's machines while you measure"),
+    one(PLACEMENT, "exclusive", "exclusive", "", "Don't share this job's machines with other jobs"),
     one(
         PLACEMENT,
         "per_splayd",
@@ -425,11 +425,11 @@ pub(super) const OBSOLETE: &[(&str, &str)] = &[
     ("bits", "programs are sent as source"),
     ("endianness", "programs are sent as source"),
     ("die_free", "churn decides whether a seat is kept"),
-    ("keep_files", "what an instance leaves in results/ is kept"),
+    ("keep_files", "files that an instance writes to results/ are kept"),
     ("multifile", "modules next to the program are sent with it"),
-    ("network_send_speed", "splayds declare no speed; use max_load or send_bytes_per_second"),
-    ("network_receive_speed", "splayds declare no speed; use max_load or receive_bytes_per_second"),
-    ("scheduler", "churn decides it"),
+    ("network_send_speed", "splayds don't report their speed; use max_load or send_bytes_per_second"),
+    ("network_receive_speed", "splayds don't report their speed; use max_load or receive_bytes_per_second"),
+    ("scheduler", "the `churn` key determines the schedule"),
 ];
 
 impl Key {

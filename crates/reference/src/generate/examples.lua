@@ -1,6 +1,6 @@
 -- Runs examples and compares their results with what stands behind `-->`:
 --   values, as Lua writes them; `...` at the end of a list or table: whatever follows
---   such as VALUES      values of the same types (and sizes) that differ from run to run
+--   e.g. VALUES         values of the same types (and sizes) that differ from run to run
 --   error TEXT          an error is raised, and TEXT is in it
 --   prints TEXT         what was printed; further lines `--> TEXT` are further lines
 local test = require "splay.test"
@@ -110,7 +110,7 @@ local function check(expected, from, ok, ...)
     return
   end
   local source = table.concat(expected, " ")
-  local loosely = source:match("^such as%s+(.*)")
+  local loosely = source:match("^e%.g%.%s+(.*)")
   local read = assert(loadstring("return " .. (loosely or source), "=result"))
   local wanted = pack(read(REST))
   local open = wanted[wanted.n] == REST

@@ -158,7 +158,7 @@ function Ioctx:close() end
 --- Returns an object's size and modification time.
 ---
 --- `ioctx:write("o", "text", 4, 0)`
---- `ioctx:stat("o")  --> such as 4, 1700000000`
+--- `ioctx:stat("o")  --> e.g. 4, 1700000000`
 ---
 --- Errors: `nil, "reason", number` with ENOENT if the object does not exist. Connection errors have
 --- no error code.

@@ -190,7 +190,7 @@ function Store:remove(oid, ship) return core.remove(self.handle, oid, ship) end
 --- Returns an object's size and modification time.
 ---
 --- `store:write_full("o", "text")`
---- `store:stat("o")  --> such as 4, 1700000000`
+--- `store:stat("o")  --> e.g. 4, 1700000000`
 ---
 --- Errors: `nil, "reason", number` with ENOENT if the object does not exist.
 ---@param oid string
@@ -605,8 +605,8 @@ local remote = {
 ---@field name string? name of the global table that exposes the operations, default "object_store"
 ---@field secret string? shared secret that clients need to use the store; by default, any client
 --- that can reach the port has access
----@field tls splay.objstore.Identity? enables TLS; requires `port` and cannot be combined with
---- `rpc`
+---@field tls splay.objstore.Identity? enables TLS; requires `port` and cannot be combined
+--- with `rpc`
 
 --- Serves a store to other nodes over RPC.
 ---

@@ -241,7 +241,7 @@ end
 ---
 --- ```lua not run: another node is needed
 --- local metrics = traffic.test(job.nodes[2], { workload = "tcp_stream", length = 5 })
---- metrics.server.throughput_Mbps  --> such as 94.1
+--- metrics.server.throughput_Mbps  --> e.g. 94.1
 --- ```
 ---
 --- Errors: same as `run`, plus RPC errors. Raises an error if called before `start`.

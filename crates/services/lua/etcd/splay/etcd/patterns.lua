@@ -9,7 +9,7 @@
 --- etcd.serve(2379)
 --- local cli = etcd.new { host = "http://127.0.0.1:2379", failover = false }
 --- local lock = patterns.lock(cli, "/locks/a")
---- lock:acquire()  --> such as 4
+--- lock:acquire()  --> e.g. 4
 --- lock:release()  --> true
 --- ```
 ---
@@ -59,7 +59,7 @@ Line.__index = Line
 --- ```lua
 --- etcd.serve(2379)
 --- local cli = etcd.new { host = "http://127.0.0.1:2379", failover = false }
---- patterns.line(cli, "/places"):enter()  --> such as 4
+--- patterns.line(cli, "/places"):enter()  --> e.g. 4
 --- ```
 ---@param cli splay.etcd.Client
 ---@param dir string
@@ -101,7 +101,7 @@ end
 
 --- Joins the back of the queue and waits until this client reaches the front.
 ---
---- `line:enter()  --> such as 4`
+--- `line:enter()  --> e.g. 4`
 --- `line:held()   --> true`
 --- `line:leave()  --> true`
 ---
@@ -199,7 +199,7 @@ end
 --- Waits to acquire the lock and returns a fencing token. The token increases with each new holder,
 --- so a protected resource can reject a slow client that has since lost the lock.
 ---
---- `lock:acquire(10)  --> such as 4`
+--- `lock:acquire(10)  --> e.g. 4`
 --- `lock:release()    --> true`
 ---
 --- Errors: `nil, "timeout"`, `nil, "lost"`, or `nil, "reason"` if the server doesn't respond.
@@ -248,7 +248,7 @@ end
 
 --- Enters this client as a candidate and waits until it is elected leader.
 ---
---- `election:campaign()  --> such as 4`
+--- `election:campaign()  --> e.g. 4`
 --- `election:resign()    --> true`
 ---
 --- Errors: `nil, "timeout"`, `nil, "lost"`, or `nil, "reason"` if the server doesn't respond.
