@@ -31,9 +31,14 @@ impl Controller {
     async fn start(program: &Path) -> anyhow::Result<Controller> {
         let folder = std::env::temp_dir().join(format!("splay-bench-controller-{}", std::process::id()));
         fs::create_dir_all(&folder)?;
+        // Thousands of splayds enrol from one address here, and would displace the connections of the client.
+        let config = folder.join("controller.toml");
+        fs::write(&config, "max_address_connections = 100000")?;
         let mut child = Command::new(program)
             .args(["serve", "--listen", "127.0.0.1:0", "--data"])
             .arg(&folder)
+            .arg("--config")
+            .arg(&config)
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .spawn()
