@@ -1,7 +1,7 @@
 -- Epidemic broadcast, in which a message spreads like an infection, in O(log n) rounds.
 --
 -- A. Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", PODC 1987. The
--- program implements push in the form where an infected node never recovers (section 1.3,
+-- program implements the variant of push in which infected nodes never recover (section 1.3,
 -- anti-entropy). Left out: pull, removal, comparing databases.
 --
 -- Run:    splay run apps/epidemic.lua -n 50     (a head list of all nodes)
@@ -11,7 +11,7 @@
 -- Prints: `infected in round 4` on every node, then `all infected: 50 nodes, 8 rounds` and
 --    `epidemic correct: 50 nodes` on the first node, or `epidemic wrong: 3 of 50 nodes not
 --    infected`. All nodes then exit.
--- Proves: Every node of the job has received the message from an infected node.
+-- Proves: Every node in the job receives the message from an infected node.
 require "splay.base"
 local parallel, proof = require "splay.parallel", require "splay.proof"
 local messages = require "splay.messages"

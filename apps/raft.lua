@@ -14,7 +14,7 @@
 --           timeout=1     minimum election timeout in seconds
 --           spread=1      maximum random jitter added to the timeout, in seconds
 --           compact=100   entries between snapshots
---           files=PREFIX  keep stable storage in files PREFIX-<port>, by default in memory
+--           files=PREFIX  persist state to files named PREFIX-<port>; if unset, keep it in memory
 local events, layer = require "splay.events", require "splay.layer"
 local misc, nodes = require "splay.misc", require "splay.nodes"
 local interface = require "raft.interface"

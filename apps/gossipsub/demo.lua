@@ -14,7 +14,7 @@
 --             messages=10    number of messages
 --             size=100       payload size in bytes
 --             crash=0        probability that a node crashes
---             sample         no check: all nodes subscribe to one topic, and measure
+--             sample         no check: all nodes subscribe to one topic and record measurements
 --             patience=120   with `sample`: seconds without a new message before a node gives up
 --             stay           keep all nodes running after the verdict
 -- Measures: with `sample`, each delivery's `delay`, which requires synchronized clocks. For each

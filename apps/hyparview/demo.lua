@@ -1,4 +1,4 @@
--- Runs Plumtree over HyParView. The first node checks them, or directs `hyparview/experiment.lua`.
+-- Runs Plumtree over HyParView. The first node checks both, or runs `hyparview/experiment.lua`.
 --
 -- Run:    splay run apps/hyparview.lua -n 50        (a head list: nodes join through earlier ones)
 --    or:  splay lua apps/hyparview.lua POSITION TOTAL, once per node

@@ -1,4 +1,4 @@
--- Runs Raft on a map of names to numbers. The clients, faults and checks are in `experiment.lua`.
+-- Uses Raft to replicate a map of numbers. The clients, faults and checks are in `experiment.lua`.
 --
 -- Run:    splay run apps/raft.lua -n 50        (a head list of all nodes)
 -- Parameters: servers=9     the first N nodes keep the log; all nodes are clients
@@ -7,7 +7,7 @@
 --             spread=       random jitter added to it; default `timeout`, more above ten servers
 --             requests=20   commands per client
 --             compact=20    entries between snapshots; a fifth of the nodes if that is more
---             files=PREFIX  keep stable storage in files PREFIX-<port>, by default in memory
+--             files=PREFIX  persist state to files named PREFIX-<port>; if unset, keep it in memory
 --             crash=0       fraction of nodes that crash permanently at a random time
 --             elections     simulation only, no check: each leader crashes, as in section 9.3
 --             trials=0      with `elections`: stop after this many crashes; 0: no limit

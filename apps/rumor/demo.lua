@@ -11,9 +11,9 @@
 --             rounds=false   synchronize rounds across nodes, as in the paper's simulations
 --             crash=0        probability that a node crashes
 --             stay           keep all nodes running after the verdict
--- Measures: with the verdict, the columns of the paper's tables: `residue`, `traffic` (messages per
---    node), `t_ave` and `t_last` (rounds until a rumor first arrives, on average and at the last
---    node). Each is a mean over the rumors.
+-- Measures: the metrics from the paper's tables, recorded with the verdict: `residue`, `traffic`
+--    (messages per node), and `t_ave` and `t_last` (the mean and maximum number of rounds a rumor
+--    takes to reach a node). Each is a mean over the rumors.
 -- Prints: `rumors correct: 50 nodes, residue 0.4 %, 4.5 messages a node, ...` or `rumors wrong:
 --    reason`, once, on the first node. All nodes then exit.
 -- Proves: Every rumor dies out. The fraction of live nodes it misses is at most three times what
