@@ -13,7 +13,7 @@
 --             writes=5     number of times each writer updates its own entry
 --             period=0.25  seconds between exchanges; longer above 250 nodes
 --             keep=60      lifetime of a death certificate in seconds
---             known=0      if above 0, no check: this fraction of nodes begins with an entry
+--             known=0      if above 0, no check: seed this fraction of nodes with an entry
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
 -- Measures: with `known`, `missing`, keyed by round: 1 for each node that still lacks the entry,

@@ -1,12 +1,12 @@
 -- Epidemic broadcast, in which a message spreads like an infection, in O(log n) rounds.
 --
 -- A. Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", PODC 1987. The
--- program implements the variant of push in which infected nodes never recover (section 1.3,
+-- program implements the push variant in which infected nodes never recover (section 1.3,
 -- anti-entropy). Left out: pull, removal, comparing databases.
 --
 -- Run:    splay run apps/epidemic.lua -n 50     (a head list of all nodes)
 --    or:  splay lua apps/epidemic.lua POSITION TOTAL, once per node
--- Parameters: fanout=2  nodes to which an infected node sends the message in each round
+-- Parameters: fanout=2  number of peers that each infected node pushes to per round
 -- Measures: `rounds` until the last node is infected.
 -- Prints: `infected in round 4` on every node, then `all infected: 50 nodes, 8 rounds` and
 --    `epidemic correct: 50 nodes` on the first node, or `epidemic wrong: 3 of 50 nodes not

@@ -3,9 +3,9 @@
 -- J. Leitao, J. Pereira, L. Rodrigues, "HyParView: a Membership Protocol for Reliable Gossip-Based
 -- Broadcast", DSN 2007. The program implements joining, shuffling, and repairing the active view
 -- from the passive one. As in the paper, a broken TCP connection reveals a failed node, so each
--- forwarded message tests the neighbours. Added: a node with a full view probes them before
--- answering a neighbour request. Neighbours exchange heartbeats every round. Heartbeats can get
--- stuck behind large messages, so a node probes a silent neighbour with datagrams, and drops it
+-- forwarded message tests the neighbours. Added: a node with a full view probes its neighbours
+-- before answering a neighbour request. Neighbours exchange heartbeats every round. Heartbeats can
+-- get stuck behind large messages, so a node probes a silent neighbour with datagrams, and drops it
 -- after three rounds without any sign of life. Left out: voluntary departure.
 --
 -- Interface: membership
@@ -17,7 +17,7 @@
 --           period=1     seconds between shuffles
 --           timeout=0.5  round-trip timeout in seconds; a neighbour may be silent for six timeouts
 --           rejoin=true  restore a failed node as a neighbour once it responds, so partitions merge
---           tcp=true     false: datagrams, for a network that neither loses nor reorders them
+--           tcp=true     false: use datagrams (requires lossless, in-order delivery)
 local events, misc = require "splay.events", require "splay.misc"
 local layer, messages = require "splay.layer", require "splay.messages"
 local partial_view = require "splay.partial_view"

@@ -19,7 +19,7 @@
 --             period=0.5  seconds between rounds of handoff and anti-entropy
 --             timeout=2   call timeout in seconds
 --             rounds=5    rounds that each node's client runs
---             reads=0     if above 0, no check: each node writes N keys, and reads each
+--             reads=0     if above 0, no check: each node writes N keys and reads them back
 --             delays=     with `reads`: delay each message as in the WARS model of P. Bailis et
 --                         al., VLDB 2012: uniform, exp4, exp0.1, ssd, disk, ymmr or wan
 --             after=0     with `reads`: ms from write to read; cycles through a list like 0,1,10
@@ -33,7 +33,7 @@
 -- Proves: A read at any node returns every previously acknowledged write, unless the read or the
 --    write had to go beyond the key's first N nodes for its quorum. Each node's client writes its
 --    own key and shares a cart with other clients, while every tenth node stops responding for a
---    time. At the end, no cart is missing an item, each key's first N live nodes hold the same
+--    while. At the end, no cart is missing an item, each key's first N live nodes hold the same
 --    versions of it, and no hint is still pending for a live node.
 require "splay.base"
 local rpc, nodes = require "splay.rpc", require "splay.nodes"

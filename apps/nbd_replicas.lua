@@ -1,10 +1,10 @@
 -- A block device that is replicated across several nodes but appears to NBD clients as one disk.
 --
 -- H. Attiya, A. Bar-Noy, D. Dolev, "Sharing Memory Robustly in Message-Passing Systems", JACM 1995,
--- single-writer version. Writes are numbered, and complete once a majority of replicas has stored
--- them. A read queries a majority and returns the newest write. The writer is the front end on the
--- first node, which serves NBD clients. Left out: a second front end, and replicas that come back
--- from a crash without their data, since they would vote on writes they had lost.
+-- single-writer version. Each write is numbered, and completes once a majority of replicas have
+-- stored it. A read queries a majority and returns the newest write. The writer is the front end on
+-- the first node, which serves NBD clients. Left out: a second front end, and replicas that come
+-- back from a crash without their data, since they would vote on writes they had lost.
 --
 -- Run:    splay run apps/nbd_replicas.lua -n 5      (a head list of all nodes)
 --    or:  splay run apps/nbd_replicas.lua -n 5 -- serve, and then nbdinfo nbd://localhost:PORT

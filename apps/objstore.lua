@@ -19,9 +19,9 @@
 --             stay       keep all nodes running after the verdict
 -- Prints: `objects correct: 50 nodes ...` or `objects wrong: reason`. All nodes then exit.
 -- Proves: Each node's client calls a handler to increment counters, both in its own object and in
---    shared ones. At the end, each counter reflects every acknowledged increment, and only
---    increments that a client attempted. An object's live replicas are identical. Objects without a
---    live majority aren't checked.
+--    shared ones. At the end, each counter includes every acknowledged increment, and counts only
+--    attempted ones. An object's live replicas are identical. Objects without a live majority
+--    aren't checked.
 require "splay.base"
 local rpc, nodes = require "splay.rpc", require "splay.nodes"
 local cli, dht = require "splay.cli", require "splay.dht"

@@ -1,12 +1,12 @@
 -- Pastry, a ring of nodes that routes a message to the node closest to its key in O(log n) hops.
 --
 -- A. Rowstron, P. Druschel, "Pastry: Scalable, decentralized object location and routing for
--- large-scale peer-to-peer systems", Middleware 2001. Identifiers are 128 bits, in 4-bit digits.
--- The program implements the routing table, leaf set and neighbourhood set (section 2.1), routing
--- (2.2), and node arrival and departure (2.4). To keep routes short, a node joins through a nearby
--- node, then compares state with every node it knows (2.5). It sends each one a single row (the
--- paper sends the whole state), and repeats this periodically. The paper uses IP multicast to find
--- a nearby node, and to find other rings after a partition. Here, a node follows neighbourhood
+-- large-scale peer-to-peer systems", Middleware 2001. Identifiers are 128 bits long, with 4-bit
+-- digits. The program implements the routing table, leaf set and neighbourhood set (section 2.1),
+-- routing (2.2), and node arrival and departure (2.4). To keep routes short, a node joins through a
+-- nearby node, then compares state with every node it knows (2.5). It sends each one a single row
+-- (the paper sends the whole state), and repeats this periodically. The paper uses IP multicast to
+-- find a nearby node, and to find other rings after a partition. Here, a node follows neighbourhood
 -- sets, pings nodes it has dropped, and occasionally rejoins through a random member. Left out:
 -- malicious nodes.
 --

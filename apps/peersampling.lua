@@ -7,8 +7,8 @@
 --
 -- Interface: membership
 -- Settings: c=8        view size
---           H=1, S=3   healing and swapping
---           pull=true  whether the partner returns entries
+--           H=1, S=3   the paper's healing and swap parameters
+--           pull=true  whether the partner sends entries back
 --           tail=true  choose the oldest entry as partner; false: a random one
 --           period=1   seconds between exchanges
 --           timeout=2  seconds to wait for a partner's reply

@@ -8,9 +8,9 @@
 -- Interface: broadcast
 -- Settings: over=hyparview  the membership layer
 --           timeout=0.5     seconds to wait after an announcement before grafting
---           threshold=3     hops that a shorter path must save; the paper uses 7 for many senders
+--           threshold=3     minimum hop saving to switch parents; the paper uses 7 for many senders
 --           flood=false     send each message to all neighbours
---           tcp=true        false: datagrams, for a network that neither loses nor reorders them
+--           tcp=true        false: use datagrams (requires lossless, in-order delivery)
 local events, misc = require "splay.events", require "splay.misc"
 local layer, messages = require "splay.layer", require "splay.messages"
 

@@ -14,7 +14,7 @@
 --
 -- Every member holds all acknowledged writes. An old primary can't write without the new primary's
 -- consent. It can't serve reads either, because its lease expires before the new primary takes
--- over. The program assumes that clock rates agree to within 2 % (offsets don't matter), that etcd
+-- over. The program assumes that clock rates agree to within 2% (offsets don't matter), that etcd
 -- on the first node never loses data, and that one member of each extent survives until another has
 -- taken over. Left out: on-disk storage (a restarted node is a new node), snapshots, atomic writes
 -- across extents.

@@ -1,7 +1,7 @@
 -- Rumor mongering, in which nodes spread news until they lose interest in it.
 --
 -- A. Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", PODC 1987. The
--- module implements complex epidemics (section 1.4) in all variants: push, pull or both, blind or
+-- module implements complex epidemics (section 1.4) in every variant: push, pull or both, blind or
 -- with feedback, with a counter or a coin. Left out: connection limits and hunting, minimization,
 -- spatial distributions.
 --

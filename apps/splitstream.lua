@@ -9,7 +9,7 @@
 --
 -- Run:    splay run apps/splitstream.lua -n 50 [-- file=photo.jpg to=copy. ...]
 --    or:  splay lua apps/splitstream.lua POSITION TOTAL, once per node
--- Parameters: file=      file that the first node sends, by default random bytes
+-- Parameters: file=      file that the first node sends; defaults to random bytes
 --             size=512   size of the random data in kilobytes
 --             to=        name each copy with this prefix plus the position; by default the
 --                        copies are temporary files
@@ -22,8 +22,8 @@
 -- Prints: `file correct: 50 nodes, 524288 bytes, digest 1f0c..., 12 blocks repaired, nodes are
 --    inside 0.9 of 16 trees, at most 4` or `file wrong: reason`, once, on the first node.
 -- Proves: Each live node's copy, when read back, has the same digest as the original. On average, a
---    node is an interior node in at most 2 trees. `splay hunt --permanent` checks that if any node
---    in the core has the file, the whole core gets it.
+--    node is an interior node in at most two trees. `splay hunt --permanent` checks that if any
+--    node in the core has the file, the whole core gets it.
 require "splay.base"
 local crypto = require "crypto"
 local parallel, rpc = require "splay.parallel", require "splay.urpc"

@@ -11,17 +11,17 @@
 --    or:  splay lua apps/tman.lua POSITION TOTAL, once per node
 -- Parameters: shape=ring   ring: nodes in identifier order; torus: a grid ordered by position,
 --                          whose edges wrap around
---             m=10         descriptors in a message
+--             m=10         descriptors per message
 --             psi=5        a node picks its partner from this many top-ranked nodes
---             c=20         descriptors that a node keeps
+--             c=20         descriptors kept by each node
 --             period=0.25  seconds between exchanges; longer above 250 nodes, at most 10
 --             age=20       lifetime of a descriptor in rounds
 --             first=0      if above 0, no peer sampling: a view starts with N random nodes
 --             sample=0     if above 0, no check: observe a simulation for at most N rounds
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
--- Measures: the `rounds` until all nodes know their neighbours. With `sample`, also the fraction of
---    neighbour links still `missing`, keyed by round.
+-- Measures: the number of `rounds` until all nodes know their neighbours. With `sample`, also the
+--    fraction of neighbour links still `missing`, keyed by round.
 -- Prints: `ring correct: 50 nodes, after 7 rounds` or `ring wrong: reason`, once, on the first
 --    node. All nodes then exit.
 -- Proves: In a ring, every live node knows its live successor and predecessor in identifier order.

@@ -5,14 +5,14 @@
 -- Needs:  extra TCP ports, but --sandbox allows only the node's own port
 -- Parameters: nodes=8      measure the first N nodes (0: all); each pair takes 2 s
 --             length=1     duration of each test in seconds
---             out=         prefix of the files OUT.csv, OUT-latency.svg and OUT-bandwidth.svg
+--             out=         prefix for the files OUT.csv, OUT-latency.svg and OUT-bandwidth.svg
 --             latency=0    expected round-trip time of every pair in seconds; 0: any
 --             bandwidth=0  expected bandwidth of every pair in Mbit/s; 0: any
 --             stay         keep all nodes running after the verdict
 -- Prints: `matrix correct: 4 nodes, 12 pairs, slowest 1 to 3 with 0.1 ms and 9000.0 Mbit/s` or
 --    `matrix wrong: reason`, once, on the first node. All nodes then exit.
--- Proves: Every pair of nodes has been measured, and each result differs from the expected value by
---    no more than 25%.
+-- Proves: Every pair of nodes has been measured, and each result is within 25% of the expected
+--    value.
 require "splay.base"
 local cli, proof, traffic = require "splay.cli", require "splay.proof", require "splay.traffic"
 local rpc = require "splay.rpc"

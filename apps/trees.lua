@@ -3,7 +3,7 @@
 -- L. Leonini, E. Riviere, P. Felber, "SPLAY: Distributed Systems Evaluation Made Simple", NSDI
 -- 2009, figure 13. The source sends a file's blocks down two binary trees, alternating between
 -- them. Each remaining node is an interior node in at most one tree, and forwards each block to its
--- children in parallel. The nodes' positions determine the trees. Left out: tree repair, storing
+-- children in parallel. The trees are derived from node positions. Left out: tree repair, storing
 -- the file.
 --
 -- Run:    splay run apps/trees.lua -n 50        (a head list of all nodes)

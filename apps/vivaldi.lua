@@ -6,13 +6,13 @@
 --
 -- Delays: On one machine, all nodes are equally close, apart from time spent waiting for the CPU,
 --    so a hidden map defines each pair's round-trip time. This is their distance in a 60 by 60 ms
---    square, plus a last mile of 1 to 10 ms at either end, times a random factor from 0.95 to 1.05.
---    With synthetic=false, nodes measure the network's actual delays, whether on a testbed or in a
---    simulated topology.
+--    square, plus a last mile of 1 to 10 ms at each end, times a random factor between 0.95 and
+--    1.05. With synthetic=false, nodes measure the network's actual delays, whether on a testbed or
+--    in a simulated topology.
 --
 -- Run:    splay run apps/vivaldi.lua -n 50          (a head list of all nodes, or a random one)
 --    or:  splay lua apps/vivaldi.lua POSITION TOTAL, once per node
--- Parameters: neighbours=32     nodes that a node measures, fewer in small jobs
+-- Parameters: neighbours=32     peers that each node probes; fewer in small jobs
 --             cc=0.25, ce=0.25  constants from the paper
 --             period=0.05       seconds between measurements; longer above 150 nodes
 --             samples=200       measurements per node before the verdict
@@ -24,7 +24,7 @@
 -- Prints: `coordinates correct: 50 nodes, relative error: 50 % 0.08, 90 % 0.27 (444 pairs)` or
 --    `coordinates wrong: reason`, once, on the first node. All nodes then exit.
 -- Proves: The median of |predicted - measured| / measured over random pairs of live nodes is below
---    the bound. Most of these pairs have never measured each other.
+--    the bound. Most of these pairs have never probed each other.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
 local nodes = require "splay.nodes"

@@ -12,9 +12,9 @@
 --    or:  splay lua apps/webcache.lua POSITION TOTAL, once per node; with `stay` each node
 --         keeps serving as a proxy on its port: curl -x 127.0.0.1:20002 http://example.org/
 -- Parameters: entries=100  cache entries per node
---             ttl=5        seconds that a copy stays fresh
+--             ttl=5        seconds until a cached copy goes stale
 --             requests=20  requests per node in each of two rounds; fewer above 250 nodes
---             objects=100  number of objects; the n-th is requested in proportion to 1/n
+--             objects=100  number of objects; the nth object's popularity is proportional to 1/n
 --             crash=0      fraction of nodes that crash within 15 seconds
 --             stay         keep all nodes running after the verdict
 -- Measures: the `hit_ratio`: the fraction of requests served without the origin sending the object.

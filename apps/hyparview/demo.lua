@@ -8,8 +8,8 @@
 --             prwl=3       random-walk steps before a node is added to a passive view
 --             ka=3, kp=4   active-view and passive-view entries per shuffle
 --             period=1     seconds between shuffles; longer above 300 nodes
---             timeout=0.5  seconds to wait for a probe reply, or to graft after an announcement
---             threshold=3  hops that a shorter path must save; the paper uses 7 for many senders
+--             timeout=0.5  seconds to wait for a probe reply, or from announcement to graft
+--             threshold=3  minimum hop saving to switch parents; the paper uses 7 for many senders
 --             messages=10  number of messages
 --             crash=0      probability that a node crashes
 --             flood=false  send messages to all neighbours, as HyParView does without Plumtree

@@ -16,7 +16,7 @@
 --    node. All nodes then exit.
 -- Proves: Looking up a random identifier from a random node finds the k closest live nodes. Random
 --    nodes can retrieve every stored value, even if the node that stored it has crashed, and find
---    nothing under an identifier that was never stored. Hunts include joins and leaves, and
+--    nothing under an unused identifier. Hunts include joins and leaves, and
 --    `splay hunt --permanent` checks that lookups keep finding the closest nodes.
 require "splay.base"
 local cli, dht = require "splay.cli", require "splay.dht"

@@ -22,9 +22,9 @@
 -- Prints: `ring correct: 50 nodes, 1.2 hops` or `ring wrong: reason`, once, on the first node.
 -- Proves: Each live node's leaf set holds exactly its nearest live nodes on both sides. Every
 --    routing table entry has the right prefix for its slot. Looking up a random key from a random
---    node finds the live node closest to the key, in at most log16(n) + 2 hops on average. All of
---    this holds again after crashes. Hunts include joins and leaves, and `splay hunt --permanent`
---    checks that the leaf sets converge and stay correct.
+--    node finds the live node closest to the key, in at most log16(n) + 2 hops on average. These
+--    properties are restored after crashes. Hunts include joins and leaves, and
+--    `splay hunt --permanent` checks that the leaf sets converge and stay correct.
 require "splay.base"
 local cli, dht, proof = require "splay.cli", require "splay.dht", require "splay.proof"
 local parallel, rpc = require "splay.parallel", require "splay.urpc"

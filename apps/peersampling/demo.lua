@@ -3,8 +3,8 @@
 -- Run:    splay run apps/peersampling.lua -n 50      (a head list of all nodes, or a random one)
 --    or:  splay lua apps/peersampling.lua POSITION TOTAL, once per node
 -- Parameters: c=8          view size
---             H=1, S=3     healing and swapping
---             pull=true    whether the partner returns entries
+--             H=1, S=3     the paper's healing and swap parameters
+--             pull=true    whether the partner sends entries back
 --             tail=true    choose the oldest entry as partner; false: a random one
 --             period=0.25  seconds between exchanges; longer above 250 nodes, at most 10
 --             gossip=true  false: the initial views never change

@@ -13,11 +13,11 @@
 --             stay           keep all nodes running after the verdict
 -- Measures: the metrics from the paper's tables, recorded with the verdict: `residue`, `traffic`
 --    (messages per node), and `t_ave` and `t_last` (the mean and maximum number of rounds a rumor
---    takes to reach a node). Each is a mean over the rumors.
+--    takes to reach a node). Each is averaged over all rumors.
 -- Prints: `rumors correct: 50 nodes, residue 0.4 %, 4.5 messages a node, ...` or `rumors wrong:
 --    reason`, once, on the first node. All nodes then exit.
--- Proves: Every rumor dies out. The fraction of live nodes it misses is at most three times what
---    the paper derives for large networks, with a margin of ten nodes across all rumors. A rumor
+-- Proves: Every rumor dies out. The fraction of live nodes it misses is at most three times the
+--    paper's prediction for large networks, with a margin of ten nodes across all rumors. A rumor
 --    costs at most k + 3 messages per node with push, and 2k + 3 otherwise.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"

@@ -13,8 +13,8 @@
 -- Prints: `groups correct: 50 nodes, 4 groups, 103 members, at most 6 children` or `groups wrong:
 --    reason`, once, on the first node.
 -- Proves: A message from a random node, member or not, reaches every live member of its group
---    exactly once, and no other node. Each node belongs to half of the groups, and leaves one and
---    joins another before the messages are sent. The property holds again after crashes.
+--    exactly once, and no other node. Each node belongs to half of the groups, and swaps one for
+--    another before the messages are sent. The property is restored after crashes.
 --    `splay hunt --permanent` checks that multicasts reach all members again.
 require "splay.base"
 local cli, proof = require "splay.cli", require "splay.proof"
