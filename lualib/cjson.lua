@@ -51,7 +51,8 @@ M.new = M.new
 --- `cjson.encode_sparse_array(true)  --> true, 2, 10`
 ---@param convert? boolean if true, encode sparse arrays as objects
 ---@param ratio? integer maximum ratio of the highest index to the number of elements
----@param safe? integer an array whose highest index is at most this never counts as sparse
+---@param safe? integer an array is never considered sparse unless its highest index exceeds this
+--- value
 ---@return boolean
 ---@return integer
 ---@return integer

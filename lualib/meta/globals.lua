@@ -1,8 +1,8 @@
 ---@meta
 
---- Describes the global variables that SPLAY adds to Lua's own. `job` is available from the start.
---- The others are defined by `require "splay.base"`, except for `view`, which the application sets
---- itself.
+--- Describes the global variables that SPLAY adds to standard Lua. `job` is available from the
+--- start. The others are defined by `require "splay.base"`, except for `view`, which the
+--- application sets itself.
 ---
 --- ```lua
 --- require "splay.base"
@@ -128,8 +128,8 @@ function job.get_live_nodes() end
 ---@type fun()?
 job.on_stop = nil
 
---- A table that the application sets to show its overlay. `splay plot` and `splay run --plot` draw
---- the overlay as a ring, a tree or a graph. Each field is either a value or a function that
+--- A table that the application sets to describe its overlay. `splay plot` and `splay run --plot`
+--- draw the overlay as a ring, a tree or a graph. Each field is either a value or a function that
 --- returns the value. The runtime reads the fields when the instance stops, for whatever reason,
 --- and on a testbed also whenever a user inspects the job. These functions therefore must not wait
 --- or have side effects. A node is represented by a table with `ip` and `port`.

@@ -133,7 +133,7 @@ function View:refresh(other) end
 ---@param key? fun(node: splay.messages.Node, age: integer, data: any): number defaults to the age
 function View:rank(key) end
 
---- Shuffles the entries into random order.
+--- Shuffles the entries.
 ---
 --- `view:shuffle()`
 function View:shuffle() end

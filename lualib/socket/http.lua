@@ -269,7 +269,7 @@ local function simple(address, body, more)
   return table.concat(request.target), code, headers, status
 end
 
---- Sends a GET request for a URL, or a POST request if you supply a body. For more control, pass a
+--- Sends a GET request to a URL, or a POST request if you supply a body. For more control, pass a
 --- table that describes the request instead. A status code other than 200 is returned like any
 --- other result, and isn't treated as an error.
 ---

@@ -98,7 +98,7 @@ function Connection:command(command, argument)
   return self.c:send(command .. "\r\n")
 end
 
---- Receives data once and passes it to a sink.
+--- Performs a single read and passes the data to a sink.
 ---
 --- `c:sink(ltn12.sink.null())  --> 1`
 ---

@@ -270,7 +270,7 @@ end
 --- term. Don't read those records elsewhere in the program: if several instances declare the same
 --- condition, only one copy is evaluated, so the records stay empty in most instances.
 ---
---- There are two exceptions, in which a condition belongs to its own instance and stops when that
+--- In two cases, a condition is instead tied to the instance that declared it and stops when that
 --- instance does: if it reads a variable that the program modifies, or if it keeps no records and
 --- reads values that differ between instances.
 ---

@@ -1,4 +1,4 @@
---- Parses an application's parameters, and crashes instances on purpose.
+--- Parses an application's parameters, and injects instance crashes.
 ---
 --- ```lua
 --- local cli = require "splay.cli"

@@ -17,7 +17,7 @@ local M = {}
 ---@return any ... the function's results, or the error
 M.pcall = pcall
 
---- Calls a function like `pcall` does, but passes any error to a handler. Any extra arguments are
+--- Works like `pcall`, but passes any error to a handler. Any extra arguments are
 --- passed to the function.
 ---
 --- `coxpcall.xpcall(error, function(e) return "!" .. e end, "no")  --> false, "!no"`

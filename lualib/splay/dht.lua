@@ -173,7 +173,7 @@ end
 function M.digit(id, i) return values[byte(id, i)] end
 local digit = M.digit
 
---- Returns the length of two identifiers' common prefix, in digits.
+--- Returns the number of leading digits that two identifiers have in common.
 ---
 --- `dht.common_digits("a93e", "a97e")  --> 2`
 ---@param a string
@@ -187,7 +187,7 @@ function M.common_digits(a, b)
 end
 local common_digits = M.common_digits
 
---- Returns the length of two identifiers' common prefix, in bits.
+--- Returns the number of leading bits that two identifiers have in common.
 ---
 --- `dht.common_bits("a93e", "a97e")  --> 9`
 ---@param a string

@@ -38,8 +38,8 @@ function M.new(links, list)
   return setmetatable({ count = #indegrees, indegrees = indegrees, packed = packed }, Graph)
 end
 
---- Returns each node's number of neighbours. Two nodes are neighbours if either one links to the
---- other.
+--- Returns the number of neighbours that each node has. Two nodes are neighbours if either one
+--- links to the other.
 ---
 --- `graph.new({ { 2 }, { 1 }, {} }):degrees()  --> { 1, 1, 0 }`
 ---@return integer[]
@@ -107,12 +107,12 @@ local function among_live(found)
 end
 
 --- Measures the overlay formed by a simulation's live instances and records the results with
---- `splay.measure`. The samples are each node's `indegree`, the in-degrees' standard `deviation`,
---- `clustering`, `path`, `diameter`, and `outside`, which is the fraction of nodes outside the
---- largest connected component. For each percentage in `removed`, one `outside` sample is taken
---- after removing that share of the nodes at random. The sample's key is the percentage, so plot it
---- with `x = "key"`. Links can be positions in the job, or use any format that `view.links`
---- accepts.
+--- `splay.measure`. The samples are each node's `indegree`, `deviation` (the standard deviation of
+--- the in-degrees), `clustering`, `path`, `diameter`, and `outside`, which is the fraction of nodes
+--- outside the largest connected component. For each percentage in `removed`, one `outside` sample
+--- is taken after removing that share of the nodes at random. The sample's key is the percentage,
+--- so plot it with `x = "key"`. Links can be positions in the job, or use any format that
+--- `view.links` accepts.
 ---
 --- `view = { links = function() return {} end }`
 --- `graph.record()  --> true`

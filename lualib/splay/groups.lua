@@ -103,7 +103,7 @@ function M.nodes(name)
   return nodes
 end
 
---- Returns a group's nodes as `splay.messages` node values. These are the same nodes as
+--- Returns a group's nodes as `splay.messages` node values. These are the same nodes that
 --- `groups.nodes` returns, but you can compare them with a message's sender using `==`.
 ---
 --- `groups.members("replicas")  --> {}`

@@ -1,6 +1,6 @@
 --- Stores records durably in a file, so that an application can recover them after a crash. A
 --- record can be any value that `splay.benc` can encode, except nil. Once appended, a record
---- survives both the program exiting and the machine failing.
+--- survives even if the program exits or the machine fails.
 ---
 --- ```lua
 --- local log = journal.open("votes")
@@ -152,7 +152,7 @@ end
 ---@param name string the file name
 ---@return splay.journal? journal nil on error
 ---@return table|string records the records in the order they were appended, or the error message
----@return string? damage says which bytes were unreadable and which file they were moved to
+---@return string? damage describes which bytes were unreadable and which file they were moved to
 function M.open(name)
   claim(name)
   local text, reason = read(name)

@@ -82,12 +82,12 @@ end
 ---@field suspects fun(period: number, recovered: function): function works like `suspects.watch`,
 --- until the layer stops
 ---@field find_member fun(call: string|table): splay.Node? sends the call to eight random members,
---- and returns one that answers true within a second. It doesn't ask any nodes during the job's
---- first second
+--- and returns one that responds with true within a second. It doesn't ask any nodes during the
+--- job's first second
 ---@field find_contact fun(call: string|table): splay.messages.Node? finds a member to join through,
---- and returns the first one that answers the call with true. It returns nil if this node should
---- start the overlay itself. Older members give up sooner, so usually only one node starts an
---- overlay
+--- and returns the first one that responds to the call with true. It returns nil if this node
+--- should start the overlay itself. Older members give up sooner, so usually only one node starts
+--- an overlay
 
 --- A running copy of a protocol. It's an ordinary table, and the protocol adds its public functions
 --- to it.
@@ -245,8 +245,8 @@ function Layer:is_member(node) return require("splay.layer_members").has(self._m
 
 --- Returns the number of live members and this node's rank among them. The oldest member has rank
 --- 1. Use this function instead of `job.total`, which under churn counts every node that ever
---- joins. As in a node list, a node that was crashed by a fault still counts as live. Members
---- behind NAT rank after all the others.
+--- joins. As in a node list, a node that crashed because of an injected fault still counts as live.
+--- Members behind NAT rank after all the others.
 ---
 --- `flood:population() >= 1  --> true`
 ---

@@ -12,8 +12,8 @@
 --- | measure | sample |
 --- |---|---|
 --- | `latency` | the duration of each successful request, in seconds |
---- | `failed` | the duration in seconds of each request returning `false`, or `nil` and a reason |
---- | `throughput` | the number of successful requests on this instance in each second |
+--- | `failed` | the duration in seconds of each request that returns `false` or `nil, reason` |
+--- | `throughput` | the number of successful requests per second on this instance |
 --- | `pending` | the number of outstanding requests on this instance at the end of each second |
 ---
 --- A workload with `name = "reads"` records `reads.latency`, `reads.failed` and so on. Workloads

@@ -45,8 +45,8 @@ end
 local Lock = {}
 Lock.__index = Lock
 
---- Acquires the lock, waiting until it is available. Locks aren't reentrant, so a thread that
---- acquires the same lock twice blocks itself.
+--- Acquires the lock, waiting until it is available. Locks aren't reentrant, so a thread blocks if
+--- it tries to acquire a lock that it already holds.
 ---
 --- `lock:lock()  --> true`
 --- `lock:lock(1)  --> false`

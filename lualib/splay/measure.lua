@@ -1,5 +1,5 @@
 --- Records measurements such as latencies, hop counts or messages delivered. Each call records one
---- sample, and works with `splay run`, in a simulation and on a testbed.
+--- sample. The module works with `splay run`, in a simulation and on a testbed.
 ---
 --- ```lua
 --- local measure = require "splay.measure"
@@ -23,8 +23,8 @@ local M = {}
 ---
 --- `measure.record("latency", 0.0123, job.me)`
 ---
---- If the key is a node, it is written as `ip:port`. Bytes that aren't valid UTF-8 are written as
---- escapes such as `\xff`.
+--- If the key is a node, it is written as `ip:port`. Invalid UTF-8 bytes are written as escape
+--- sequences such as `\xff`.
 ---
 --- Errors: raises an error if the value isn't a finite number, the name is empty, the name or key
 --- is longer than 100 bytes, or the key has an unsupported type.

@@ -110,9 +110,9 @@ M.node = core.node
 
 local function zeros() return { sent = 0, received = 0, bytes = 0, dropped = 0 } end
 
---- Returns this instance's message counters, indexed by kind. Unused kinds read as all zeros.
---- Remote calls appear under kinds such as "urpc.call", which also include the calls made by
---- layers. To avoid counting those twice, `pairs` skips the per-layer counters, such as
+--- Returns this instance's message counters, indexed by kind. The counters for an unused kind are
+--- all zero. Remote calls appear under kinds such as "urpc.call", which also include the calls made
+--- by layers. To avoid counting those twice, `pairs` skips the per-layer counters, such as
 --- "chord.urpc.call".
 ---
 --- ```lua

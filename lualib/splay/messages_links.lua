@@ -137,7 +137,7 @@ return function()
   local of_layers = {} -- the tables in which layers have their own `broken`
   local is_closed = false
 
-  --- Reliable links deliver each message exactly once, and in the order it was sent between any two
+  --- Reliable links deliver each message exactly once, and preserve message order between any two
   --- nodes. If a link can't keep this guarantee, it breaks, and the next message opens a new one.
   ---
   --- ```lua
@@ -160,9 +160,9 @@ return function()
   --- queued messages have been sent. This doesn't count as a broken link
   ---@field on table<string, fun(from: splay.messages.Node, ...: any)> the same table
   --- as `messages.on`
-  ---@field broken nil|fun(node: splay.messages.Node, reason: string) a callback that you can set to
-  --- learn that the link to a node has broken, and that messages to it may have been lost. It runs
-  --- in its own thread
+  ---@field broken nil|fun(node: splay.messages.Node, reason: string) an optional callback, called
+  --- when the link to a node breaks and messages to that node may have been lost. It runs in its
+  --- own thread
   local Links = { on = core.handlers() }
 
   local function start(link)

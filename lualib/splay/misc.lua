@@ -102,7 +102,7 @@ function M.split(s, sep)
   return parts
 end
 
---- Returns the number of entries in a table, whatever the type of their keys.
+--- Returns the number of entries in a table, regardless of key type.
 ---
 --- `misc.size({"a", nil, "c", key = 1})  --> 3`
 ---@param t table

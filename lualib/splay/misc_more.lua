@@ -372,7 +372,7 @@ function M.throw(name, value)
 end
 
 --- Calls a function and catches the exceptions it throws. Each exception is passed to the handler
---- with the matching name. Ordinary errors and unhandled exceptions are raised again.
+--- with the matching name. Ordinary errors and unhandled exceptions are re-raised.
 ---
 --- `misc.try(function() misc.throw("runtime", "no") end, { runtime = print })  --> prints no`
 ---

@@ -1,5 +1,5 @@
---- Runs TCP servers, TCP clients and UDP servers from handler functions. Handlers use cooperative
---- sockets, so a blocking operation suspends only the handler's own thread.
+--- Provides TCP servers, TCP clients and UDP servers that call your handler functions. Handlers use
+--- cooperative sockets, so a blocking operation suspends only the handler's own thread.
 ---
 --- ```lua
 --- net.server(20200, function(s)
@@ -37,11 +37,14 @@ local l_o = log.new(3, "[splay.net]")
 M.l_o = l_o
 
 ---@class splay.net.Handlers
----@field receive nil|fun(s: table, connect: true?) can also be given at index 1
----@field send nil|fun(s: table, connect: true?) can also be given at index 2
----@field initialize nil|fun(s: table, connect: true?): any can also be given at index 3; return
---- false to close the connection
----@field finalize nil|fun(s: table, connect: true?) can also be given at index 4
+---@field receive nil|fun(s: table, connect: true?) reads from the connection; you can also pass it
+--- as the table's first element
+---@field send nil|fun(s: table, connect: true?) writes to the connection; you can also pass it as
+--- the table's second element
+---@field initialize nil|fun(s: table, connect: true?): any runs first, and can return false to
+--- close the connection; you can also pass it as the table's third element
+---@field finalize nil|fun(s: table, connect: true?) runs last; you can also pass it as the table's
+--- fourth element
 
 ---@class splay.net.Server
 ---@field port integer

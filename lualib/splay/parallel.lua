@@ -1,5 +1,5 @@
---- Runs a function or a remote call concurrently for many elements. The calls run in separate
---- threads, and the results are returned in the same order as the elements.
+--- Makes many function calls or remote calls concurrently. The calls run in separate threads, and
+--- the results are returned in input order.
 ---
 --- Since: 0.1
 local events = require "splay.events"

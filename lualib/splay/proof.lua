@@ -188,9 +188,9 @@ local function wait_for_the_end(settings, limit)
   os.exit(1)
 end
 
---- Announces that the program is going to call `proof.judge`. Call it at startup if `proof.judge`
---- comes much later. A hunt then waits for the verdict, and a run that is cut short in the meantime
---- reports that its verdict is missing.
+--- Announces that the program is going to call `proof.judge`. Call it at startup if you won't call
+--- `proof.judge` until much later. A hunt then waits for the verdict, and a run that is cut short
+--- in the meantime reports that its verdict is missing.
 ---
 --- `proof.announce()`
 ---
@@ -206,10 +206,10 @@ function M.announce() core.awaits_verdict() end
 --- If it's still too early to tell when the limit expires, the verdict is `WHAT unfinished: reason`
 --- and the exit status is 1. The verdict counts as a check, like those in `splay.check`: unless it
 --- is correct, the command exits with status 1, even if `stay` is set. A run that finishes before
---- the verdict reports that it is missing.
+--- reaching a verdict reports the verdict as missing.
 ---
---- On every other instance, the function waits to be shut down by the first. Starting 30 s after
---- the limit, an instance that is still waiting exits with status 1, unless the first instance is
+--- On every other instance, the function waits to be shut down by the first. An instance that is
+--- still waiting 30 s or more after the limit exits with status 1, unless the first instance is
 --- still judging. With `stay`, the function returns at that point instead.
 ---
 --- `splay hunt` treats a missing verdict, or any verdict other than correct, as a violation. Only

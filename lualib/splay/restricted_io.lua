@@ -41,9 +41,9 @@ local M = {}
 ---@field sent nil|fun(name: string): string?, string? looks up an input file that was given to the
 --- program. Returns its canonical name and real path or, if there is no match, nil and the name of
 --- an input file with the same base name
----@field stores nil|fun(files: integer, bytes: integer, fds: integer): integer, integer, integer is
---- passed the files' usage and returns the object stores' usage, since both count towards the same
---- limits. If it returns true as a fourth value, writes that need more space are rejected
+---@field stores nil|fun(files: integer, bytes: integer, fds: integer): integer, integer, integer
+--- takes the current file usage and returns the object store usage, since both count towards the
+--- same limits. If it returns true as a fourth value, writes that need more space are rejected
 
 local settings ---@type splay.restricted_io.Settings?
 -- By hash: {size: largest offset ever written, name, doomed: removed while open}. The space of a

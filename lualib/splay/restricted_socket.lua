@@ -21,7 +21,7 @@ local M = {}
 ---@field end_port integer? highest port the instance can bind to
 ---@field blacklist string[]? hosts the instance isn't allowed to contact; `*` is a wildcard
 ---@field local_ip string? address to bind to, overriding the one passed to `bind`
----@field udp_options boolean? accepted for older programs, and ignored
+---@field udp_options boolean? ignored; accepted for compatibility with older programs
 ---@field udp_drop_ratio number? fraction of outgoing datagrams to drop, from 0 to 1
 
 --- Sets the limits, which can only be done once. From then on, any operation that they forbid fails

@@ -13,7 +13,7 @@ local M, core = require "splay.rpc_common"("rpc", { default_timeout = 60 })
 ---@return integer
 M.stats = core.calls
 
---- Makes one global the only one that remote callers can access. The restriction applies to
+--- Restricts remote callers to a single global. The restriction applies to
 --- every transport. Calling `offer` again replaces the previous choice.
 ---
 --- ```lua not run: it holds for the whole program

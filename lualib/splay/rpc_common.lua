@@ -42,7 +42,7 @@ return function(mode, settings)
     settings = settings,
   }
 
-  --- Calls a function or reads a variable on another node. The name is a path made of names and
+  --- Calls a function or reads a variable on another node. The name is a path of identifiers and
   --- keys, such as `"ring.next"` or `"t[1]"`, and is never executed as code. You can pass an
   --- address and a port in place of the node.
   ---

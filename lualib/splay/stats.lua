@@ -1,4 +1,4 @@
---- Computes statistics over measurements: running mean and variance, percentiles, histograms and
+--- Computes statistics from measurements: running mean and variance, percentiles, histograms and
 --- one-line summaries.
 ---
 --- Since: 0.1

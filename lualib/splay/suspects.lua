@@ -1,6 +1,6 @@
 --- Keeps track of nodes that a protocol has dropped as unresponsive, and reports any that come
 --- back. An overlay that simply forgets these nodes stays split after a partition heals. This
---- module lets the parts merge again.
+--- module lets it merge back together.
 ---
 --- ```lua
 --- local view = {}

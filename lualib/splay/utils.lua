@@ -70,7 +70,7 @@ function M.args(list)
   return named
 end
 
---- Returns the number of entries in a table, whatever the type of their keys.
+--- Returns the number of entries in a table, regardless of key type.
 ---
 --- `utils.size({1, a = 2})  --> 2`
 ---@param t table

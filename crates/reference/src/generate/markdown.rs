@@ -86,9 +86,9 @@ fn index(catalogue: &[Named]) -> String {
          The examples are run as tests. In an example, `-->` introduces an expression's result:\n\n\
          | after `-->` | meaning |\n|---|---|\n\
          | `e.g.` | a result that differs from run to run |\n\
-         | `prints` | output on the terminal |\n\
-         | `error` | the message of an error |\n\
-         | `...` | the rest of the results |\n"
+         | `prints` | terminal output |\n\
+         | `error` | an error message |\n\
+         | `...` | the remaining results |\n"
     );
     text
 }
@@ -97,7 +97,7 @@ fn index_table<'a>(text: &mut String, title: &str, modules: impl Iterator<Item =
     writeln!(text, "\n## {title}\n\n| module | description |\n|---|---|").expect("to a string");
     for (name, module) in modules {
         let link = match same_as(name) {
-            Some(other) => format!("{other}.md#{}", anchor(name)),
+            Some(other) => format!("{other}.md#module-{}", anchor(name)),
             None => format!("{name}.md"),
         };
         writeln!(text, "| [`{name}`]({link}) | {} |", cell(&module.about.summary())).expect("to a string");
@@ -138,7 +138,7 @@ fn page(name: &str, module: &Module, catalogue: &[Named]) -> String {
     }
     types(&mut text, name, &own);
     for (alias, module) in catalogue.iter().filter(|(alias, _)| same_as(alias) == Some(name)) {
-        writeln!(text, "## {alias}\n").expect("to a string");
+        writeln!(text, "## Module `{alias}`\n").expect("to a string");
         prose(&mut text, &module.about.prose);
         for example in &module.about.examples {
             listing(&mut text, example);

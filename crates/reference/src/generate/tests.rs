@@ -216,8 +216,12 @@ fn kinds(module: &Module) -> Vec<String> {
 fn a_module_that_returns_the_table_of_another_one_is_on_its_page() {
     let files = pages(&catalogue());
     let text = |path: &str| &files.iter().find(|file| file.path == path).expect("a page").text;
-    assert!(text("crypto.md").contains("\n## crypto.evp\n"), "{}", text("crypto.md"));
-    assert!(text("README.md").contains("| [`crypto.evp`](crypto.md#cryptoevp) |"), "{}", text("README.md"));
+    assert!(text("crypto.md").contains("\n## Module `crypto.evp`\n"), "{}", text("crypto.md"));
+    assert!(
+        text("README.md").contains("| [`crypto.evp`](crypto.md#module-cryptoevp) |"),
+        "{}",
+        text("README.md")
+    );
     assert!(files.iter().all(|file| file.path != "crypto.evp.md"));
 }
 

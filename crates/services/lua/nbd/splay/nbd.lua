@@ -67,7 +67,7 @@ local M = {}
 --- means 16. If unset, callbacks are serialized across the whole server, as in nbdkit
 ---@field exports table<string, splay.nbd.Plugin>? disks to serve instead of `plugin`, keyed by
 --- export name
----@field ip string? address to bind, default all addresses
+---@field ip string? address to bind; defaults to all addresses
 ---@field tls splay.nbd.Tls? allows encrypted connections
 ---@field log nil|fun(text: string) called with each error message; by default, errors go to `l_o`
 

@@ -374,7 +374,7 @@ end
 --- `store:map_get_keys("index", "a")  --> { "b" }`
 ---@param oid string
 ---@param after string? only return keys after this one
----@param max integer? maximum number of keys, default all
+---@param max integer? maximum number of keys; unlimited by default
 ---@return string[] keys
 function Store:map_get_keys(oid, after, max)
   return core.map_get_keys(self.handle, oid, after or "", max)
@@ -388,7 +388,7 @@ end
 ---@param oid string
 ---@param after string? only return keys after this one
 ---@param prefix string? only return keys with this prefix
----@param max integer? maximum number of entries, default all
+---@param max integer? maximum number of entries; unlimited by default
 ---@return table<string, string> values by key
 function Store:map_get_vals(oid, after, prefix, max)
   return core.map_get_vals(self.handle, oid, after or "", prefix or "", max)
@@ -455,7 +455,7 @@ end
 --- `few:create("a")`
 --- `few:list()  --> { "a", "b" }`
 ---@param after string? only return names after this one
----@param max integer? maximum number of names, default all
+---@param max integer? maximum number of names; unlimited by default
 ---@return string[] names
 function Store:list(after, max) return core.list(self.handle, after or "", max or 1e9) end
 
@@ -608,7 +608,7 @@ local remote = {
 ---@field tls splay.objstore.Identity? enables TLS; requires `port` and cannot be combined
 --- with `rpc`
 
---- Serves a store to other nodes over RPC.
+--- Exposes a store to other nodes over RPC.
 ---
 --- `objstore.serve(objstore.open(), { port = 20110 })  --> true`
 ---
