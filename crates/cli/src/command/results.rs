@@ -43,9 +43,8 @@ pub struct ResultsArgs {
 
 pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
     let client = args.target.client()?;
-    let mut files = fetch_results(&client, &args.id)?;
     let job = fetch_job(&client, &args.id)?;
-    let mut missing = Missing::find(&files, job.missing_results.as_ref(), &job.history);
+    let (mut files, mut missing) = fetch_results(&client, &job)?;
     // The history of an older controller keeps its notes.
     if job.removed_at.is_some() {
         missing = Missing::default();

@@ -43,6 +43,11 @@ impl Missing {
         missing
     }
 
+    /// Of two looks at a job, keeps the one that misses more.
+    pub fn or_worse(self, later: Missing) -> Missing {
+        if later.is_empty() || later.count() < self.count() { self } else { later }
+    }
+
     pub fn add(&mut self, position: u32, path: &str, why: &str) {
         self.lines.push((position, format!("instance {position}: `{path}` is missing: {why}")));
     }
@@ -84,6 +89,14 @@ fn count_in_history(history: &[JobEvent]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_that_changes_sides_between_two_requests_counts_as_missing() {
+        let look = |count| Missing::find(&[], Some(&MissingResults { count, ..Default::default() }), &[]);
+        for (before, after, expected) in [(1, 0, 1), (0, 1, 1), (2, 1, 2), (0, 0, 0)] {
+            assert_eq!(look(before).or_worse(look(after)).count(), expected);
+        }
+    }
 
     #[test]
     fn an_older_controller_has_cut_files_and_notes() {

@@ -27,6 +27,7 @@ use splay_engines::failure::Failure;
 use splay_protocol::api::{Job, ResultFile};
 
 use self::client::{Client, path_segment};
+use self::missing_results::Missing;
 use self::sessions::Sessions;
 
 /// Exit statuses of commands that use a controller, for `--help`.
@@ -151,8 +152,16 @@ pub fn fetch_job(client: &Client, id: &str) -> Result<Job, Failure> {
     client.get(&format!("/jobs/{}", path_segment(id)))
 }
 
-pub fn fetch_results(client: &Client, id: &str) -> Result<Vec<ResultFile>, Failure> {
-    client.get(&format!("/jobs/{}/results", path_segment(id)))
+/// Lists the result files of a job that was fetched earlier, and finds the missing ones.
+///
+/// The list omits the files that the job names as missing, and a file can change sides between two requests: a splayd may deliver
+/// it late, or the disk may fill up halfway through it. So the job is consulted both before and after the list.
+pub fn fetch_results(client: &Client, job: &Job) -> Result<(Vec<ResultFile>, Missing), Failure> {
+    let id = &job.summary.id;
+    let files: Vec<ResultFile> = client.get(&format!("/jobs/{}/results", path_segment(id)))?;
+    let [before, after] = [job, &fetch_job(client, id)?]
+        .map(|job| Missing::find(&files, job.missing_results.as_ref(), &job.history));
+    Ok((files, before.or_worse(after)))
 }
 
 #[cfg(test)]

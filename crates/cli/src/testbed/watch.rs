@@ -17,7 +17,7 @@ use super::client::{Client, path_segment};
 use super::conditions::Conditions;
 use super::follow::{self, JobUpdate};
 use super::lines::LineFormat;
-use super::missing_results::{Missing, STATUS_MISSING_RESULTS};
+use super::missing_results::STATUS_MISSING_RESULTS;
 use super::outcome::{exit_status, goes_on_text, move_text, state_text, summary_text};
 use super::{checks, coloured, fetch_job, fetch_results, print};
 
@@ -208,8 +208,7 @@ impl JobWatch {
     fn finish(&mut self) -> Result<ExitCode, Failure> {
         self.bar.finish_and_clear();
         let job = fetch_job(&self.client, &self.id)?;
-        let listed = fetch_results(&self.client, &self.id)?;
-        let mut missing = Missing::find(&listed, job.missing_results.as_ref(), &job.history);
+        let (listed, mut missing) = fetch_results(&self.client, &job)?;
         // A job with churn outlives its machines, and a program that writes no results has lost none.
         if job.churn.is_some() && listed.is_empty() {
             missing.interrupted_splayds.clear();

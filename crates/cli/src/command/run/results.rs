@@ -13,7 +13,7 @@ use splay_report::views::VIEW_FILE;
 use crate::command::results::download;
 use crate::testbed::client::Client;
 use crate::testbed::fetch_results;
-use crate::testbed::missing_results::{Missing, is_whole};
+use crate::testbed::missing_results::is_whole;
 
 /// Returns a text for each thing that is missing.
 pub fn fetch(
@@ -38,8 +38,7 @@ pub fn fetch(
         };
         job.members.iter().try_for_each(row)
     })?;
-    let files = fetch_results(client, id)?;
-    let mut missing = Missing::find(&files, job.missing_results.as_ref(), &job.history);
+    let (files, mut missing) = fetch_results(client, job)?;
     for file in files.iter().filter(|file| is_whole(file)) {
         if let Err(why) = download(client, id, file, &results.sandbox(file.position)?.join("results"))? {
             missing.add(file.position, &file.path, &why);
