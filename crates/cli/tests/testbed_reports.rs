@@ -252,3 +252,17 @@ fn a_killed_splayd_is_a_flaw() {
     let flaws = workspace.summary()["flaws"].to_string();
     assert!(flaws.contains("splayd-1 failed or fell silent"), "{flaws}");
 }
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_job_warns_about_layers_that_share_a_name_and_only_some_members() {
+    let workspace = program(
+        "require('cyclon').start { members = job.position <= 2 and 'a' or { 2, 3, 4 } } events.exit()",
+    );
+    for folder in ["", "--runs runs"] {
+        let err = inside(&workspace, 2, &format!("splay submit app.lua --groups a=2,b=2 --wait {folder}"))
+            .ended(0)
+            .err;
+        assert_eq!(err.matches("different `members` but share node 2").count(), 1, "{err}");
+    }
+}

@@ -165,7 +165,7 @@ impl ReportKind {
     /// Whether the states of the job's checks depend on it, or whether its measurements count.
     pub fn concerns_checks(&self) -> bool {
         use ReportKind::{
-            Check, Clock, Declared, Fault, Lost, Operation, Outage, Reached, Verdict, Violated,
+            Check, Clock, Declared, Fault, Layer, Lost, Operation, Outage, Reached, Verdict, Violated,
         };
         matches!(
             self,
@@ -179,6 +179,7 @@ impl ReportKind {
                 | Clock { .. }
                 | Outage { .. }
                 | Fault { .. }
+                | Layer { .. }
         )
     }
 }

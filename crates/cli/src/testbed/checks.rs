@@ -5,7 +5,9 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use splay_engines::failure::Failure;
+use splay_engines::report::layer_members::OverlapWarning;
 use splay_history::{Model, Phase, Value};
+use splay_model::groups::Groups;
 use splay_protocol::api::{ErrorCode, Job, JobState, TIME_LIMIT};
 use splay_protocol::job_reports::{JobReport, OperationStep, ReportKind};
 use splay_report::CheckReport;
@@ -46,7 +48,8 @@ fn decode(values: &[String]) -> Option<Vec<Value>> {
     values.iter().map(|value| Some(STANDARD.decode(value).ok()?.into())).collect()
 }
 
-/// Fetches the checks of a job, and adds to `conditions`; `None`: the controller is of release 0.4.0 or earlier, and keeps no reports.
+/// Fetches the checks of a job, adds to `conditions`, and warns about layers that overlap.
+/// `None`: the controller is of release 0.4.0 or earlier, and keeps no reports.
 pub fn fetch(
     client: &Client,
     whole: &Job,
@@ -60,10 +63,13 @@ pub fn fetch(
         opened => opened?,
     };
     let (mut results, mut is_whole, mut has_lost) = (CheckResults::default(), false, false);
+    let groups = Groups::of_environment(&whole.submission.environment, job.instances);
+    let mut overlaps = OverlapWarning::new(groups, job.instances);
     while let Ok(Some(event)) = sse::next(&mut stream) {
         match serde_json::from_str(&event.data) {
             Ok(JobReport { what: ReportKind::End, .. }) => is_whole = true,
             Ok(JobReport { what: ReportKind::Lost { .. }, .. }) | Err(_) => has_lost = true,
+            Ok(JobReport { what: ReportKind::Layer { layer }, .. }) => overlaps.add(&layer),
             Ok(JobReport { at_us, position, what }) => {
                 conditions.add(&what);
                 if let Some(report) = check_report(what) {

@@ -43,12 +43,10 @@ impl OverlapWarning {
         let [one, other] = members.map(|members| self.positions(members));
         one.intersection(&other).next().copied().filter(|_| one != other)
     }
-}
 
-impl Reporter for OverlapWarning {
-    fn on_event(&mut self, event: &Event) -> Result<(), ReporterError> {
-        if let EventKind::Layer { layer } = &event.what
-            && layer::record(&mut self.seen, layer)
+    /// Warns once for each name.
+    pub fn add(&mut self, layer: &LayerSettings) {
+        if layer::record(&mut self.seen, layer)
             && let Some(node) = self.seen.iter().find_map(|other| self.disputed_node(layer, other))
             && self.warned.insert(layer.name.clone())
         {
@@ -57,6 +55,14 @@ impl Reporter for OverlapWarning {
                  give one of them another `name` on all of its members",
                 layer.name
             ));
+        }
+    }
+}
+
+impl Reporter for OverlapWarning {
+    fn on_event(&mut self, event: &Event) -> Result<(), ReporterError> {
+        if let EventKind::Layer { layer } = &event.what {
+            self.add(layer);
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 mod assumptions;
 pub mod draw;
-mod layer_members;
+pub mod layer_members;
 pub mod loaded_program;
 pub mod options;
 mod places;
