@@ -130,3 +130,18 @@ fn an_inline_fault_without_a_time_is_explained() {
         splay(&Workspace::with("print 'x'"), &["sim", "app.lua", "--faults", "crash node 2"]).ended(3);
     assert!(outcome.err.contains("starts with a time"), "{outcome:?}");
 }
+
+#[test]
+fn a_forgotten_size_and_a_delay_in_milliseconds_get_a_note() {
+    let workspace = Workspace::with(&format!("{PRELUDE}\nevents.run(function() events.sleep(2000) end)"));
+    for (command, is_alone, is_cut_off) in [
+        ("sim app.lua", true, false),
+        ("sim app.lua -n1 --for=5s", false, true),
+        ("sim app.lua --groups=a=2 --for=2001s", false, false),
+        ("run app.lua --for=10ms", true, true),
+    ] {
+        let err = splay(&workspace, &command.split(' ').collect::<Vec<_>>()).ended(0).err;
+        assert_eq!(err.contains("set the number with -n"), is_alone, "{command}: {err}");
+        assert_eq!(err.contains("app.lua:2: a delay of 2000 seconds"), is_cut_off, "{command}: {err}");
+    }
+}

@@ -6,6 +6,7 @@ mod arguments;
 mod blocking;
 mod calls;
 mod conditions;
+mod delays;
 mod facts;
 mod globals;
 mod holes;
@@ -208,6 +209,12 @@ impl Source {
     /// The names that the source uses; `None` after a syntax error.
     pub fn facts(&self) -> Option<&Facts> {
         self.parsed.as_ref().ok().map(|parsed| &parsed.facts)
+    }
+
+    /// The first literal delay, in seconds, that is longer than a run and may have been meant as milliseconds.
+    pub fn delay_beyond(&self, limit_seconds: f64) -> Option<(Position, f64)> {
+        let (chunk, names) = self.parsed.as_ref().ok()?.tree.as_ref()?;
+        delays::first_beyond(chunk, names, limit_seconds)
     }
 
     /// The questions to the runtime that the checks need answered.

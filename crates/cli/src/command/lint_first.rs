@@ -4,7 +4,10 @@
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::Path;
+use std::time::Duration;
 
+use clap::ArgMatches;
+use clap::parser::ValueSource;
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::shipped;
 use splay_lint::{FindingKind, Severity};
@@ -25,20 +28,62 @@ const UNCERTAIN: [FindingKind; 3] = [FindingKind::Blocks, FindingKind::TornUpdat
 /// A finding's first line, and the lines below it.
 type Warning = (String, String);
 
-pub fn warn_of_mistakes(program: &Path) {
+/// A program that requires one of these expects other nodes.
+const PEER_LIBRARIES: [&str; 4] = ["splay.messages", "splay.rpc", "splay.urpc", "splay.layer"];
+
+/// The options of `run` and `sim` that can be at odds with a program.
+#[derive(Debug, Default)]
+pub struct Extent {
+    has_default_size: bool,
+    time_limit: Option<Duration>,
+}
+
+impl Extent {
+    pub fn of(command_line: &ArgMatches) -> Extent {
+        let Some(("run" | "sim", options)) = command_line.subcommand() else { return Extent::default() };
+        let is_given = |id: &str| options.value_source(id) == Some(ValueSource::CommandLine);
+        Extent {
+            has_default_size: !["instances", "groups", "churn"].into_iter().any(is_given),
+            time_limit: options.get_one("time_limit").copied(),
+        }
+    }
+
+    fn notes(&self, library: &Library) -> Vec<String> {
+        let files = library.sources.iter().filter_map(|(_, source)| source.facts());
+        let has_peers =
+            files.flat_map(|facts| &facts.requires).any(|(name, _)| PEER_LIBRARIES.contains(&name.as_str()));
+        let size = (self.has_default_size && has_peers)
+            .then(|| "running a single instance, which has no peers; set the number with -n".to_owned());
+        let delay = library.sources.iter().find_map(|(path, source)| {
+            let (at, seconds) = source.delay_beyond(self.time_limit?.as_secs_f64())?;
+            Some(format!(
+                "{}:{}: a delay of {seconds} seconds is longer than the run; delays aren't in milliseconds",
+                path.display(),
+                at.line
+            ))
+        });
+        size.into_iter().chain(delay).collect()
+    }
+}
+
+pub fn warn_of_mistakes(program: &Path, extent: &Extent) {
     // A pipe can only be read once, and the tests already lint the bundled applications.
     if !program.is_file() || shipped::path_in_apps(program).is_some() {
         return;
     }
     let lint = || {
-        let warnings = with_deep_stack(|| find_mistakes(program)).unwrap_or_default();
-        serde_json::to_vec(&warnings).expect("plain data always has a JSON form")
+        let found = with_deep_stack(|| {
+            let library = Library::load(&[program.to_owned()])?;
+            Ok((find_mistakes(&library)?, extent.notes(&library)))
+        });
+        serde_json::to_vec(&found.unwrap_or_default()).expect("plain data always has a JSON form")
     };
     // The linter starts a Lua state of its own. In a copy of the process, that can't affect a simulation's heap or the list of
     // files that a run has loaded.
     // SAFETY: the process has no other thread yet.
     let answer = unsafe { compute_in_copy(TIME_LIMIT_SECONDS, lint) }.unwrap_or_default();
-    let warnings: Vec<Warning> = serde_json::from_slice(&answer).unwrap_or_default();
+    let (warnings, notes): (Vec<Warning>, Vec<String>) = serde_json::from_slice(&answer).unwrap_or_default();
+    notes.iter().for_each(|note| print_status(&format!("note: {note}")));
     for (headline, details) in warnings.iter().take(MAX_WARNINGS) {
         warn(headline);
         // A closed standard error can't report its own failure.
@@ -53,8 +98,7 @@ pub fn warn_of_mistakes(program: &Path) {
     }
 }
 
-fn find_mistakes(program: &Path) -> Result<Vec<Warning>, Failure> {
-    let library = Library::load(&[program.to_owned()])?;
+fn find_mistakes(library: &Library) -> Result<Vec<Warning>, Failure> {
     // The run reports syntax errors itself, and the other findings are unreliable while a file is missing from the picture.
     if library.sources.iter().any(|(_, source)| source.facts().is_none() || !source.followed()) {
         return Ok(Vec::new());

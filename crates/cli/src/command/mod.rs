@@ -43,7 +43,7 @@ use std::process::ExitCode;
 
 use clap::builder::styling::{AnsiColor, Styles};
 use clap::error::ErrorKind;
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use splay_engines::failure::Failure;
 use splay_engines::{replay, sim};
 use splay_experiment::{CommandLine, ExperimentArgs, TemporaryTestbed};
@@ -79,6 +79,8 @@ Examples:
 pub struct Cli {
     #[command(subcommand)]
     command: Command,
+    #[arg(skip)]
+    extent: lint_first::Extent,
 }
 
 #[derive(Debug, Subcommand)]
@@ -134,7 +136,10 @@ enum Command {
 
 /// Parses the command line. For help and version, prints them and exits.
 pub fn parse() -> Result<Cli, Failure> {
-    Cli::try_parse().map_err(|error| match error.kind() {
+    let parsed = Cli::command().try_get_matches().and_then(|matches| {
+        Ok(Cli { extent: lint_first::Extent::of(&matches), ..Cli::from_arg_matches(&matches)? })
+    });
+    parsed.map_err(|error| match error.kind() {
         ErrorKind::DisplayHelp
         | ErrorKind::DisplayVersion
         | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => error.exit(),
@@ -213,7 +218,7 @@ impl Command {
 /// `is_child`: this process is one of another command's many runs.
 pub fn execute(cli: Cli, is_child: bool) -> Result<ExitCode, Failure> {
     if let Some(program) = cli.command.program().filter(|_| !is_child) {
-        lint_first::warn_of_mistakes(program);
+        lint_first::warn_of_mistakes(program, &cli.extent);
     }
     match cli.command {
         Command::Run(args) => run::execute(*args),
