@@ -4,12 +4,13 @@
 -- D. Vyzovitis et al., "GossipSub: Attack-Resilient Message Propagation in the Filecoin and ETH2.0
 -- Networks", arXiv 2020, and the libp2p specifications. The module implements v1.0, plus PRUNE
 -- backoff, adaptive gossip and flood publishing from v1.1, and IDONTWANT from v1.2. Added: a node
--- redials a peer if their link breaks. The peer then resends its GRAFT, keeping mesh links
+-- redials a peer if the link drops. The peer then resends its GRAFT, keeping mesh links
 -- symmetric. In place of libp2p's discovery, a node that knows too few of a topic's subscribers
--- asks random nodes. Left out: validation and signatures, batching control messages in one frame,
--- peer exchange, IDONTWANT's size threshold and priority, and attack defences (peer scoring,
--- outbound quotas, opportunistic grafting, spam limits). Unlike in the specification, a node never
--- forgets that it has seen a message.
+-- asks random nodes. A new mesh peer gets one last IHAVE, so it can't miss the messages between the
+-- latest gossip and the GRAFT. Left out: validation and signatures, batching control messages in
+-- one frame, peer exchange, IDONTWANT's size threshold and priority, and attack defences (peer
+-- scoring, outbound quotas, opportunistic grafting, spam limits). Seen message IDs never expire,
+-- although they do in the specification.
 --
 -- Interface: broadcast
 -- Settings: over=cyclon    the membership layer used for peer discovery
@@ -80,6 +81,16 @@ function M.start(settings)
     return list
   end
 
+  local function recent_ids(topic)
+    local ids = {}
+    for age = 0, GOSSIP_BEATS - 1 do
+      for _, id in ipairs(history[beat - age] or {}) do
+        if cache[id].topic == topic then ids[#ids + 1] = id end
+      end
+    end
+    return ids
+  end
+
   -- The mesh ------------------------------------------------------------------------------------
 
   local function backoff_end(peer, topic) return backoff[peer] and backoff[peer][topic] or 0 end
@@ -102,8 +113,15 @@ function M.start(settings)
     return list
   end
 
-  local function graft(peer, topic)
+  local function add_to_mesh(peer, topic)
+    if mesh[topic][peer] then return end
     mesh[topic][peer] = true
+    local ids = recent_ids(topic)
+    if #ids > 0 then links.send(peer, "i_have", topic, ids) end
+  end
+
+  local function graft(peer, topic)
+    add_to_mesh(peer, topic)
     links.send(peer, "graft", topic)
   end
 
@@ -121,7 +139,7 @@ function M.start(settings)
   function on.graft(from, topic)
     if not mesh[topic] then return prune(from, topic, LEAVE_BACKOFF_SECONDS) end
     if misc.time() < backoff_end(from, topic) then return prune(from, topic, p.backoff) end
-    mesh[topic][from] = true
+    add_to_mesh(from, topic)
   end
 
   function on.prune(from, topic, seconds)
@@ -394,12 +412,7 @@ function M.start(settings)
 
   -- Announces the recent messages of a topic to some subscribers that do not get them in full.
   local function gossip(topic, except)
-    local ids = {}
-    for age = 0, GOSSIP_BEATS - 1 do
-      for _, id in ipairs(history[beat - age] or {}) do
-        if cache[id].topic == topic then ids[#ids + 1] = id end
-      end
-    end
+    local ids = recent_ids(topic)
     if #ids == 0 then return end
     local eligible = subscribers(topic, except)
     local count = math.max(p.d_lazy, math.floor(p.factor * #eligible))

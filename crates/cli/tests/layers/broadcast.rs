@@ -143,3 +143,21 @@ fn plumtree_keeps_delivering_while_its_tree_changes() {
         assert_eq!(splay(&workspace, &command).ended(0).lines().len(), 5 * 50, "seed {seed}");
     }
 }
+
+/// During its backoff, node 2 relies on gossip. The gossip stops when all of its peers graft it again.
+#[test]
+fn gossipsub_loses_nothing_when_a_node_returns_to_the_mesh() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local channel = require('gossipsub').start { deliver = function(value) print(value) end }
+         events.run(function()
+           events.sleep(10)
+           for i = 1, 200 do
+             if job.position == 1 then channel:broadcast(i) end
+             if job.position == 2 and i == 50 then channel:leave 'all' channel:join 'all' end
+             events.sleep(0.1)
+           end
+         end)",
+    );
+    assert_eq!(splay(&workspace, "sim app.lua -n 4 --seed 1 --for 40s").ended(0).lines().len(), 4 * 200);
+}
