@@ -6,14 +6,14 @@
 -- 2), and the deleting node keeps a dormant certificate (2.1). Left out: recent update lists,
 -- peeling back.
 --
--- Run:    splay run apps/antientropy.lua -n 50      (a head list of all nodes)
+-- Run:    splay run apps/antientropy.lua -n 50      (needs the full node list)
 --    or:  splay lua apps/antientropy.lua POSITION TOTAL, once per node
 -- Parameters: mode=both    push, pull or both
 --             writers=100  the first N nodes write; every node holds a copy
 --             writes=5     number of times each writer updates its own entry
 --             period=0.25  seconds between exchanges; longer above 250 nodes
 --             keep=60      lifetime of a death certificate in seconds
---             known=0      if above 0, no check: seed this fraction of nodes with an entry
+--             known=0      skip the check and seed this fraction of nodes with an entry
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
 -- Measures: with `known`, `missing`, keyed by round: 1 for each node that still lacks the entry,

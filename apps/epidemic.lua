@@ -4,7 +4,7 @@
 -- program implements the push variant in which infected nodes never recover (section 1.3,
 -- anti-entropy). Left out: pull, removal, comparing databases.
 --
--- Run:    splay run apps/epidemic.lua -n 50     (a head list of all nodes)
+-- Run:    splay run apps/epidemic.lua -n 50     (needs the full node list)
 --    or:  splay lua apps/epidemic.lua POSITION TOTAL, once per node
 -- Parameters: fanout=2  number of peers that each infected node pushes to per round
 -- Measures: `rounds` until the last node is infected.

@@ -6,7 +6,7 @@
 -- tags its work with its term (a fencing token). A resource on the first node rejects any term
 -- older than one it has already seen.
 --
--- Run:    splay run apps/etcd_registry.lua -n 20      (a head list of all nodes)
+-- Run:    splay run apps/etcd_registry.lua -n 20      (needs the full node list)
 --    or:  splay sim apps/etcd_registry.lua -n 20 -- crash=0.5
 --    or:  splay submit apps/etcd_registry.lua --wait   on a testbed; the program requests:
 --    BEGIN SPLAY RESOURCES RESERVATION

@@ -310,6 +310,8 @@ local function start_replica(self, service)
     return leader_of(view) == me and "leader" or "replica"
   end
 
+  function self.is_leader() return leader_of(view) == me end
+
   -- The trace viewer shows these values.
   self.view = {
     status = role,
@@ -334,6 +336,7 @@ function M.start(settings, harness)
   local function receivers() return service.replicas end
   self.service, self.client = service, require "pbft.client"(self, service, receivers)
   if self.is_replica then start_replica(self, service) else self.view = { status = "client" } end
+  self.is_byzantine = true
   self:set_ready()
   return self
 end

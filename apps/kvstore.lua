@@ -12,18 +12,18 @@
 -- operation waits for all N other nodes instead of R or W. Left out: membership changes (the ring
 -- is built from job.nodes), deletion, on-disk storage.
 --
--- Run:    splay run apps/kvstore.lua -n 50      (a head list of all nodes)
+-- Run:    splay run apps/kvstore.lua -n 50      (needs the full node list)
 -- Parameters: n=3         replicas per key
 --             r=2, w=2    read and write quorum sizes
 --             tokens=16   virtual nodes per node
 --             period=0.5  seconds between rounds of handoff and anti-entropy
 --             timeout=2   call timeout in seconds
 --             rounds=5    rounds that each node's client runs
---             reads=0     if above 0, no check: each node writes N keys and reads them back
+--             reads=0     skip the check; each node writes N keys and reads them back
 --             delays=     with `reads`: delay each message as in the WARS model of P. Bailis et
 --                         al., VLDB 2012: uniform, exp4, exp0.1, ssd, disk, ymmr or wan
 --             after=0     with `reads`: ms from write to read; cycles through a list like 0,1,10
---             rate=0      if above 0, no check: each node writes new keys at this rate forever
+--             rate=0      skip the check; each node writes new keys at this rate forever
 --             crash=0     fraction of nodes that crash permanently at a random time
 --             stay        keep all nodes running after the verdict
 -- Measures: with `reads`, `stale`: 1 if a read misses the acknowledged write, otherwise 0.

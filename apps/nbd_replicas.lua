@@ -6,7 +6,7 @@
 -- the first node, which serves NBD clients. Left out: a second front end, and replicas that come
 -- back from a crash without their data, since they would vote on writes they had lost.
 --
--- Run:    splay run apps/nbd_replicas.lua -n 5      (a head list of all nodes)
+-- Run:    splay run apps/nbd_replicas.lua -n 5      (needs the full node list)
 --    or:  splay run apps/nbd_replicas.lua -n 5 -- serve, and then nbdinfo nbd://localhost:PORT
 -- Needs:  extra TCP ports, but --sandbox allows only the node's own port
 -- Parameters: size=4194304  size of the disk in bytes

@@ -9,7 +9,7 @@
 -- Before running a handler, a new primary reads the latest state from a majority and writes it back
 -- to a majority. Left out: membership changes, on-disk storage, scrubbing.
 --
--- Run:    splay run apps/objstore.lua -n 50      (a head list of all nodes)
+-- Run:    splay run apps/objstore.lua -n 50      (needs the full node list)
 -- Parameters: n=3        replicas per object
 --             rounds=10  rounds that each node's client runs
 --             pause=0.3  seconds between rounds

@@ -281,6 +281,8 @@ local function start_server(self, rpc, disk, harness)
     disk.close()
   end
 
+  function self.is_leader() return role == "leader" end
+
   local function volatile() return role, leader, commit_index, deadline end
   self.view = require "raft.view"(disk, cluster, volatile)
   self:on_stop(halt)

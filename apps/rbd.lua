@@ -19,7 +19,7 @@
 -- taken over. Left out: on-disk storage (a restarted node is a new node), snapshots, atomic writes
 -- across extents.
 --
--- Run:    splay run apps/rbd.lua -n 5     (a head list of all nodes; the first must stay up)
+-- Run:    splay run apps/rbd.lua -n 5     (needs the full node list; node 1 must stay up)
 --    or:  splay sim apps/rbd.lua -n 7 --seeds 1-20 --faults trouble.txt
 --    or:  splay run apps/rbd.lua -n 5 -- serve, and then nbdinfo nbd://127.0.0.1:PORT
 -- Needs:  extra TCP ports, but --sandbox allows only the node's own port

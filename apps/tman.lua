@@ -7,7 +7,7 @@
 -- O. Babaoglu, "Chord on Demand", IEEE P2P 2005, uses psi=10, random initial views and an unlimited
 -- view size.
 --
--- Run:    splay run apps/tman.lua -n 50             (a head list of all nodes, or a random one)
+-- Run:    splay run apps/tman.lua -n 50             (works with a full or random node list)
 --    or:  splay lua apps/tman.lua POSITION TOTAL, once per node
 -- Parameters: shape=ring   ring: nodes in identifier order; torus: a grid ordered by position,
 --                          whose edges wrap around
@@ -17,7 +17,7 @@
 --             period=0.25  seconds between exchanges; longer above 250 nodes, at most 10
 --             age=20       lifetime of a descriptor in rounds
 --             first=0      if above 0, no peer sampling: a view starts with N random nodes
---             sample=0     if above 0, no check: observe a simulation for at most N rounds
+--             sample=0     skip the check and observe a simulation for at most N rounds
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
 -- Measures: the number of `rounds` until all nodes know their neighbours. With `sample`, also the

@@ -6,7 +6,7 @@
 -- children in parallel. The trees are derived from node positions. Left out: tree repair, storing
 -- the file.
 --
--- Run:    splay run apps/trees.lua -n 50        (a head list of all nodes)
+-- Run:    splay run apps/trees.lua -n 50        (needs the full node list)
 -- Parameters: size=256  file size in KiB; at most 30,000 per tree
 --             block=16  block size in KiB
 --             trees=2   1 or 2

@@ -10,7 +10,7 @@
 --    1.05. With synthetic=false, nodes measure the network's actual delays, whether on a testbed or
 --    in a simulated topology.
 --
--- Run:    splay run apps/vivaldi.lua -n 50          (a head list of all nodes, or a random one)
+-- Run:    splay run apps/vivaldi.lua -n 50          (works with a full or random node list)
 --    or:  splay lua apps/vivaldi.lua POSITION TOTAL, once per node
 -- Parameters: neighbours=32     peers that each node probes; fewer in small jobs
 --             cc=0.25, ce=0.25  constants from the paper

@@ -30,19 +30,26 @@ local TRAFFIC_DECAY = 0.6 -- per second, so that a former leader's traffic soon 
 local SLOW_HINT = "; if the network is slow, raise `timeout` and `limit`"
 local POLL_SECONDS = 0.1
 local COMMANDS_AFTER_CRASH = 12 -- of each node; a rotating leader may get its turn only later
-local MIN_REPLICAS_FOR_CRASH = 3 -- with fewer, no majority is left
-local BYZANTINE = { pbft = true, hotstuff = true } -- these need one more replica
 
 local p, log
 local history = check.history("map", "map")
 local is_finished = false -- all clients of this node have their last answer
 local sent_bytes, recent_bytes = 0, 0 -- at the end of the load
 local crashed -- the position of the replica that the bench has stopped
+local has_taken_over -- this replica has led since the crash
+local needs_successor -- the judge has crashed a replica that claimed to lead
 local count_at_crash -- the commands that this replica had applied when it was stopped
 local judge_position, judge_thread -- node 1 judges, unless it has to exit
 
 local function warn(text)
   if log.warn then log:warn(text) else print(text) end
+end
+
+local function is_leader() return type(log.is_leader) == "function" and log:is_leader() end
+
+local function apply(...)
+  has_taken_over = has_taken_over or crashed and is_leader()
+  return service.apply(...)
 end
 
 -- Clients -------------------------------------------------------------------------------------
@@ -161,14 +168,33 @@ local function crash(position, is_timely)
   end)
 end
 
--- The interface doesn't name a leader, but a leader sends more than its followers.
+-- Traffic only decides if no replica claims to lead, or several do.
+local function outranks(one, other)
+  if one.is_leader ~= other.is_leader then return one.is_leader end
+  return one.bytes > other.bytes
+end
+
 local function choose_victim(reports)
-  local sign, victim = p.crash == "leader" and 1 or -1, 1
+  local highest, lowest = 1, 1
   for position = 1, p.replicas do
     if not reports[position] then return nil end -- it has crashed already
-    if sign * reports[position].bytes > sign * reports[victim].bytes then victim = position end
+    if outranks(reports[position], reports[highest]) then highest = position end
+    if outranks(reports[lowest], reports[position]) then lowest = position end
   end
+  if not reports[highest].is_leader then
+    warn "no replica's `is_leader()` returns true, so the bench treats the busiest as the leader"
+  end
+  local victim = p.crash == "leader" and highest or lowest
+  needs_successor = reports[victim].is_leader
   return victim
+end
+
+local function has_successor(reports)
+  for position = 1, p.replicas do
+    local other = position ~= crashed and reports[position]
+    if other and (other.is_leader or other.has_taken_over) then return true end
+  end
+  return false
 end
 
 -- Only an exit stops a module that isn't a layer, so node 2 becomes the judge and crashes this
@@ -186,7 +212,10 @@ end
 
 local function report()
   local count, digest = service.progress()
-  return { is_finished = is_finished, count = count, digest = digest, bytes = recent_bytes }
+  return {
+    is_finished = is_finished, count = count, digest = digest, bytes = recent_bytes,
+    is_leader = is_leader() and true or false, has_taken_over = has_taken_over,
+  }
 end
 
 local function compare(position, reports, first)
@@ -226,6 +255,9 @@ local function property()
   end
   local count = reports[first].count
   if count == 0 then return false, "the replicas have applied no command", all end
+  if crashed and needs_successor and not has_successor(reports) then
+    return false, "no replica's `is_leader()` returns true" .. after, all
+  end
   local may_crash = not crashed and p.crash ~= "none"
   local victim = may_crash and p.crash ~= "" and choose_victim(reports)
   if victim == 1 and own == 1 and require("splay.layer").find(log.name) ~= log then
@@ -267,14 +299,13 @@ function M.run(default_protocol)
   local has_group, group = pcall(require("splay.groups").positions, "replicas")
   p.replicas = has_group and group[1] and #group or math.min(p.replicas, job.total)
   assert(not has_group or (group[#group] or 0) == #group, "the group `replicas` must come first")
-  local needed = MIN_REPLICAS_FOR_CRASH + (BYZANTINE[p.protocol] and 1 or 0)
-  if p.crash == "" and p.replicas >= needed then p.crash = "leader" end
   assert(p.replicas > 1 or p.crash == "" or p.crash == "none", "`crash` needs a second replica")
-  local settings = { replicas = p.replicas, apply = service.apply }
+  local settings = { replicas = p.replicas, apply = apply }
   if p.snapshots then settings.snapshot, settings.restore = service.snapshot, service.restore end
   bench_report, bench_crash, bench_move_judge = report, crash, move_judge
   assert(rpc.server(job.me.port))
   log = require(p.protocol).start(settings)
+  if p.crash == "" and p.replicas >= (log.is_byzantine and 4 or 3) then p.crash = "leader" end
   local has_members = type(log.members) == "function" and #log:members() < job.total
   if has_members or log.p and (log.p.replicas or p.replicas) ~= p.replicas then
     error("the bench chooses the replicas; set its own parameter `replicas` instead", 0)

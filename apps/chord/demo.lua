@@ -9,7 +9,7 @@
 --             period=0.25  seconds between maintenance rounds; longer above 600 nodes
 --             fingers=true false: lookups only follow successors
 --             stay         keep the ring running after the verdict
---             lookups=0    if above 0, no check: each node looks up N random keys
+--             lookups=0    skip the check; each node looks up N random keys
 --             during=10    seconds over which these lookups are spread, starting at `after`
 --             stable       with `lookups`: start from a correct ring, which is ready after 60 s
 --             lazy         with `lookups`: maintain the ring as the paper's simulator does

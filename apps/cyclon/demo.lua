@@ -1,6 +1,6 @@
 -- Runs Cyclon on its own. The first node checks the overlay, or measures it.
 --
--- Run:    splay run apps/cyclon.lua -n 50       (a head list of all nodes, or a random one)
+-- Run:    splay run apps/cyclon.lua -n 50       (works with a full or random node list)
 --    or:  splay lua apps/cyclon.lua POSITION TOTAL, once per node
 -- Parameters: c=8          view size
 --             l=4          entries per exchange
@@ -8,7 +8,7 @@
 --             rejoin=true  false: never put a partner back in the view, as in the paper
 --             chain        start from a chain: each node knows only the one before it
 --             shuffle=true false: the initial views never change
---             sample=0     if above 0, no check: measure overlay properties after N rounds
+--             sample=0     skip the check and measure overlay properties after N rounds
 --             paths=true   false: `sample` leaves out `clustering`, `path` and `diameter`
 --             every=0      with `sample`: measure `clustering` and `path` after every N rounds
 --             messages=0   with `sample`: measure N gossip broadcasts instead of the properties
@@ -65,7 +65,9 @@ local function check(overlay, crash, stay)
 end
 
 local function start(cyclon)
-  local total, population = job.total or #job.nodes, require("splay.nodes").population()
+  local total = job.total or #job.nodes
+  -- Like `nodes.population()`, but without a copy of that library in every node.
+  local population = require("splay.layer_core").population(total, job.position)
   local p = require("splay.cli").parameters {
     c = 8, l = 4, period = math.min(math.max(0.25, population / 1000), 10), rejoin = true,
     chain = false,

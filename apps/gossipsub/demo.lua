@@ -1,6 +1,6 @@
 -- Runs GossipSub alone, with random peers from the node list. Checks two topics or measures one.
 --
--- Run:    splay run apps/gossipsub.lua -n 50        (a head list of all nodes)
+-- Run:    splay run apps/gossipsub.lua -n 50        (needs the full node list)
 --    or:  splay lua apps/gossipsub.lua POSITION TOTAL, once per node
 -- Parameters: d=6            target number of peers in a topic's mesh
 --             d_low=4        below this mesh size, the heartbeat grafts up to `d`
@@ -14,7 +14,7 @@
 --             messages=10    number of messages
 --             size=100       payload size in bytes
 --             crash=0        probability that a node crashes
---             sample         no check: all nodes subscribe to one topic and record measurements
+--             sample         skip the check; all nodes join one topic and record measurements
 --             patience=120   with `sample`: seconds without a new message before a node gives up
 --             stay           keep all nodes running after the verdict
 -- Measures: with `sample`, each delivery's `delay`, which requires synchronized clocks. For each

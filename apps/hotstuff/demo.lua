@@ -1,18 +1,19 @@
 -- Runs HotStuff on its own. The clients and the checks are in `pbft/experiment.lua`.
 --
--- Run:    splay run apps/hotstuff.lua -n 4        (a head list of all nodes)
+-- Run:    splay run apps/hotstuff.lua -n 4        (needs the full node list)
 --    or:  splay hunt apps/hotstuff.lua -n 4 --twins 1
--- Parameters: replicas=7    the replicas: the first N nodes, or the group `replicas`. All nodes are
+-- Parameters: replicas=7    use the first N nodes, or the `replicas` group. All nodes are
 --                           clients
 --             timeout=1     seconds before a client retries or a replica abandons a view
 --             turn=8        views per leader; with fewer than 4, one crash can stop all commits
 --             batch=100     maximum requests per block
+--             batch_bytes=32000  maximum bytes of commands per block
 --             linear=true   false: replicas broadcast their votes, as in PBFT
 --             reliable      send all messages over TCP instead of as datagrams
 --             requests=3    requests per client; in a hunt, clients send until the faults end
 --             think=2       mean think time before each request, in seconds
---             crash=0       number of replicas that crash, at most f: the first leaders
---             clients=0     no check: run this many closed-loop clients, placed on
+--             crash=0       crash the first N leaders (at most f)
+--             clients=0     skip the check and run this many closed-loop clients, placed on
 --                           non-replica nodes if there are any
 --             stay          keep running after the verdict
 -- Measures: `batch`, the number of requests in each block that replica 1 commits. With `clients`,

@@ -13,7 +13,7 @@
 --             messages=10  number of messages
 --             crash=0      probability that a node crashes
 --             flood=false  send messages to all neighbours, as HyParView does without Plumtree
---             sample=0     if above 0, no check: measure after N rounds, in a simulation
+--             sample=0     skip the check and measure after N rounds, in a simulation
 --             fail=0       fraction of nodes that fail together after these rounds. A node
 --                          only notices a failure when it sends to the failed node
 --             senders=10   nodes that take turns sending in `sample`; 0: a random one each time

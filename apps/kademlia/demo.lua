@@ -7,7 +7,7 @@
 --             refresh=10  seconds between refreshes
 --             buckets=160 number of buckets; the last one holds all closer contacts
 --             expire=600  seconds until a value expires
---             lookups=0   if above 0, no check: each node looks up N random identifiers
+--             lookups=0   skip the check; each node looks up N random identifiers
 --             crash=0     probability that a node crashes
 --             stay        keep all nodes running after the verdict
 -- Measures: each lookup's `steps`: the length of the referral chain to the closest node found. Each

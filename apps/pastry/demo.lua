@@ -10,10 +10,10 @@
 --             repair=true     whether to drop and replace unresponsive nodes
 --             retries=true    whether to reroute a message when the next hop doesn't respond
 --             crash=0         fraction of nodes that crash within 15 seconds
---             lookups=0       if above 0, no check: each node looks up N random keys
+--             lookups=0       skip the check; each node looks up N random keys
 --             after=40        seconds until these lookups begin
 --             warmup=0        unmeasured lookups in the preceding 40 seconds, to repair tables
---             scenario=       no check: set up an experiment, one of hops, stretch, failures,
+--             scenario=       run an experiment instead: hops, stretch, failures,
 --                             massive-failure or memory
 --             messages=1000   total messages across all nodes in the first three scenarios
 --             state=all       make the `failures` scenario measure one state, such as `failed`

@@ -1,6 +1,6 @@
 -- Runs peer sampling on its own. The first node checks the views, or measures them.
 --
--- Run:    splay run apps/peersampling.lua -n 50      (a head list of all nodes, or a random one)
+-- Run:    splay run apps/peersampling.lua -n 50      (works with a full or random node list)
 --    or:  splay lua apps/peersampling.lua POSITION TOTAL, once per node
 -- Parameters: c=8          view size
 --             H=1, S=3     the paper's healing and swap parameters
@@ -8,7 +8,7 @@
 --             tail=true    choose the oldest entry as partner; false: a random one
 --             period=0.25  seconds between exchanges; longer above 250 nodes, at most 10
 --             gossip=true  false: the initial views never change
---             sample=0     if above 0, no check: measure overlay properties after N rounds
+--             sample=0     skip the check and measure overlay properties after N rounds
 --             crash=0      probability that a node crashes
 --             stay         keep all nodes running after the verdict
 -- Measures: with `sample`, in a simulation, each node's `indegree` and its `deviation`,

@@ -1,6 +1,6 @@
 -- Uses Raft to replicate a map of numbers. The clients, faults and checks are in `experiment.lua`.
 --
--- Run:    splay run apps/raft.lua -n 50        (a head list of all nodes)
+-- Run:    splay run apps/raft.lua -n 50        (needs the full node list)
 -- Parameters: servers=9     the first N nodes keep the log; all nodes are clients
 --             period=0.1    seconds between heartbeats
 --             timeout=      minimum election timeout in seconds; by default ten heartbeats
@@ -9,12 +9,12 @@
 --             compact=20    entries between snapshots; a fifth of the nodes if that is more
 --             files=PREFIX  persist state to files named PREFIX-<port>; if unset, keep it in memory
 --             crash=0       fraction of nodes that crash permanently at a random time
---             elections     simulation only, no check: each leader crashes, as in section 9.3
+--             elections     skip the check; crash each leader as in section 9.3 (simulation only)
 --             trials=0      with `elections`: stop after this many crashes; 0: no limit
 --             down=1        with `elections`: servers down in each trial, including the leader
 --             short=0       with `elections`: followers whose logs lack the leader's last entry
 --             write=0       with `elections`: mean seconds a voter takes to persist its vote
---             clients=0     no check: run this many closed-loop clients on the other nodes
+--             clients=0     skip the check and run this many closed-loop clients on the other nodes
 --             stay          keep running after the verdict
 -- Measures: with `elections`, the seconds until all live servers have heard from a new leader:
 --    `downtime` counts from the crash, and `election` from the arrival of the last heartbeat. With

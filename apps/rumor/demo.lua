@@ -1,6 +1,6 @@
 -- Runs rumor mongering on its own, across all the job's nodes. The first node starts the rumors.
 --
--- Run:    splay run apps/rumor.lua -n 50            (a head list of all nodes)
+-- Run:    splay run apps/rumor.lua -n 50            (needs the full node list)
 --    or:  splay lua apps/rumor.lua POSITION TOTAL, once per node
 -- Parameters: mode=push      push, pull or both
 --             feedback=true  lose interest only on contact with nodes that already know the rumor

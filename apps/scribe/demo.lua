@@ -4,7 +4,7 @@
 --    or:  splay lua apps/scribe.lua POSITION TOTAL, once per node
 -- Parameters: groups=4   number of groups
 --             renewal=1  seconds between membership renewals
---             messages=0 if above 0, no check: each group's root multicasts N messages
+--             messages=0 skip the check; each group's root multicasts N messages
 --             proximity=true  whether Pastry prefers nearby nodes
 --             crash=0    fraction of nodes that crash within 15 seconds
 --             stay       keep all nodes running after the verdict

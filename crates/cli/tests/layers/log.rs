@@ -85,7 +85,12 @@ fn the_bench_rejects_a_single_server_without_failover() {
     assert_correct(sim(&workspace, "-n6 -- crash=follower"), 6);
     let outcome = sim(&workspace, "-n6").ended(1);
     assert!(outcome.out.contains("no answer after the crash of replica 2"), "{outcome:#?}");
+    assert!(outcome.err.contains("treats the busiest as the leader"), "{outcome:#?}");
     sim(&workspace, "-n6 -- replicas=3").ended(1);
+
+    let lie = "function self.is_leader() return job.position == 3 end self:set_ready()";
+    workspace.write("single.lua", &read("tests/layers/log/single.lua").replace("self:set_ready()", lie));
+    assert!(sim(&workspace, "-n6").ended(1).out.contains("`is_leader()` returns true after the crash"));
 
     // Stopping its layer doesn't stop a server that uses plain remote calls, on the judge's node or another.
     let plain = read("tests/layers/log/single.lua")
@@ -102,7 +107,9 @@ fn the_bench_rejects_a_single_server_without_failover() {
 #[test]
 fn three_replicas_suffice_for_a_crash_unless_the_protocol_is_byzantine() {
     for protocol in PROTOCOLS {
-        let out = sim(&bench(protocol), "-n5 --seed=1 -- replicas=3 seconds=2").ended(0).out;
+        let workspace = bench("renamed");
+        workspace.write("renamed.lua", &format!("return require '{protocol}'"));
+        let out = sim(&workspace, "-n5 --seed=1 -- replicas=3 seconds=2").ended(0).out;
         assert_eq!(out.contains("could not crash"), BYZANTINE.contains(&protocol), "{out}");
     }
 }
