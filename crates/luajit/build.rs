@@ -27,6 +27,10 @@ fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     println!("cargo:rerun-if-env-changed=TARGET_CFLAGS");
     println!("cargo:rerun-if-changed={HOOK}");
+    // Clippy links nothing, and has an output folder of its own.
+    if cfg!(clippy) {
+        return;
+    }
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("Cargo names a folder"));
     fs::copy(HOOK, out.join(HOOK)).expect("the folder is writable");
     // The compiler runs two folders below. A whole path could have spaces, at which `make` splits it.

@@ -1,8 +1,10 @@
 """Kubernetes with two kubelets. The user has one namespace, under Pod Security `restricted`."""
 
 import json
+import os
 import re
 import subprocess
+import unittest
 
 import common
 from cluster import PROGRAMS, ROOT, SCRIPTS, wait_until
@@ -12,6 +14,15 @@ SECURITY = "kubectl label --overwrite namespace research pod-security.kubernetes
 
 # The nodes of the test are small.
 SMALL = "sed -E 's/requests: .cpu: [^,]+/requests: {cpu: 10m/; s/replicas: 5/replicas: 2/; s/40/2/; s/gossip/sweep/'"
+
+# The cluster keeps a core busy even while a test waits, so the other tests are in the long tier.
+FULL_TIER = ["test_ring", "test_manifests", "test_nothing_remains_after_kill_9"]
+
+
+def load_tests(loader, tests, _pattern):
+    long_tier = [name for name in loader.getTestCaseNames(Kubernetes) if name not in FULL_TIER]
+    names = {"full": FULL_TIER, "long": long_tier}.get(os.environ.get("SPLAY_TIER"))
+    return tests if names is None else unittest.TestSuite(map(Kubernetes, names))
 
 
 class Kubernetes(common.Machines):

@@ -314,14 +314,18 @@ fn run_examples(in_testbed: bool) {
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
 }
 
-#[test]
-#[ignore = "full tier: slow"]
-fn examples_run_in_an_empty_folder() {
-    run_examples(false);
-}
+mod long {
+    use super::*;
 
-#[test]
-#[ignore = "full tier: runs in real time"]
-fn examples_run_in_a_testbed() {
-    run_examples(true);
+    #[test]
+    #[ignore = "long tier"]
+    fn examples_run_in_an_empty_folder() {
+        run_examples(false);
+    }
+
+    #[test]
+    #[ignore = "long tier"]
+    fn examples_run_in_a_testbed() {
+        run_examples(true);
+    }
 }

@@ -49,18 +49,6 @@ fn under(tool: &str, program: &str, words: &str) -> Outcome {
     Outcome::of(command)
 }
 
-#[test]
-#[ignore = "full tier: needs other programs, or root"]
-fn a_simulation_runs_under_valgrind() {
-    if !is_installed("valgrind") {
-        return;
-    }
-    // More than 64 instances share a Lua state.
-    assert_eq!(under("callgrind", PROGRAM, "sim app.lua -n65 --record=app.rec").ended(0).lines(), ["true"]);
-    // Last, because it fills the machine's memory if the process maps too much.
-    under("memcheck", COMPUTED_NAME, "sim app.lua").ended(0);
-}
-
 mod long {
     use super::*;
 
@@ -85,5 +73,20 @@ mod long {
                 "{outcome:?}"
             );
         }
+    }
+
+    #[test]
+    #[ignore = "long tier"]
+    fn a_simulation_runs_under_valgrind() {
+        if !is_installed("valgrind") {
+            return;
+        }
+        // More than 64 instances share a Lua state.
+        assert_eq!(
+            under("callgrind", PROGRAM, "sim app.lua -n65 --record=app.rec").ended(0).lines(),
+            ["true"]
+        );
+        // Last, because it fills the machine's memory if the process maps too much.
+        under("memcheck", COMPUTED_NAME, "sim app.lua").ended(0);
     }
 }

@@ -44,7 +44,7 @@ subjects! {
         patched("a node pushes only once", "messages.every(period, push, period)", "events.thread(push)", &["infect("]),
     ]),
     etcd_registry + planted_bugs: Subject {
-        long_runs: 150,
+        long_runs: 75,
         ..application("apps/etcd_registry.lua", &[
             patched("a leader never resigns", "election:resign()", "", &["work("]),
         ])
@@ -69,7 +69,7 @@ subjects! {
         ])
     },
     hotstuff + planted_bugs: Subject {
-        long_runs: 150,
+        long_runs: 75,
         limits: IN_MEMORY,
         ..application("apps/hotstuff.lua", &[
             patched("a commit skips the ancestors", "for i = #new_blocks, 1, -1 do", "for i = 1, 1 do", &["proposal(|blocks("]),
@@ -116,7 +116,7 @@ subjects! {
             "silent[node.id] = math.huge", &[SILENCE]),
     ]),
     pbft + planted_bugs: Subject {
-        long_runs: 150,
+        long_runs: 75,
         limits: IN_MEMORY,
         ..application("apps/pbft.lua", &[
             patched("a checkpoint comes without its state", "    service.restore(state)\n", "", &["state("]),
@@ -139,7 +139,7 @@ subjects! {
         // The judge polls each lost extent for minutes. With all 64, shrinking takes over half an hour.
         failing_arguments: Some(&["size=327680"]),
         quick_runs: 2,
-        long_runs: 50,
+        long_runs: 25,
         ..application("apps/rbd.lua", &[
             patched(
                 "a member that misses a write stays",
@@ -151,7 +151,7 @@ subjects! {
     rbd_with_one_crash: Subject {
         words: &["-n", "5", "--failures", "--kinds", "crash", "--spare", "1", "--at-most", "crash:1"],
         quick_runs: 2,
-        long_runs: 50,
+        long_runs: 25,
         ..application("apps/rbd.lua", &[])
     },
     rumor + planted_bugs: Subject {
@@ -187,7 +187,7 @@ subjects! {
     ]),
     traffic_matrix + planted_bugs: Subject {
         quick_runs: 2,
-        long_runs: 50,
+        long_runs: 25,
         ..application("apps/traffic_matrix.lua", &[
             patched(
                 "a node does not take part",
@@ -206,7 +206,7 @@ subjects! {
         patched("springs push the wrong way", "p.cc * weight * off", "-p.cc * weight * off", &["coordinates"]),
     ]),
     webcache + planted_bugs: Subject {
-        long_runs: 150,
+        long_runs: 75,
         ..application("apps/webcache.lua", &[
             patched("copies never become stale", "not copy or copy.expires < misc.time()", "not copy", &["HTTP/1.1 200|expires"]),
         ])

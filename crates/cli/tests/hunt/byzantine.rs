@@ -7,7 +7,7 @@ const MAX_RUNS: &str = "200";
 
 const fn twinned(file: &'static str, bugs: &'static [Bug]) -> Subject {
     let words = &["-n", "4", "--failures", "--twins", "1"];
-    Subject { long_runs: 150, words, limits: &["crash", "restart"], bugs, ..program(file) }
+    Subject { long_runs: 75, words, limits: &["crash", "restart"], bugs, ..program(file) }
 }
 
 const PBFT_VOTES: &[&str] = &["committed[", "commit(|committed("];

@@ -76,28 +76,6 @@ fn a_hunt_names_the_tolerated_faults_that_it_leaves_out() {
 }
 
 #[test]
-#[ignore = "full tier: slow"]
-fn a_hunt_has_the_nodes_of_its_churn() {
-    // The number of nodes differs from seed to seed.
-    let random = "at 0s set replacement ratio 50%\nfrom 1s to 15s const churn 100%";
-    for churn in [&["-n3", "--churn=at 1s join 2"][..], &["-n4", "--churn", random], &["--churn=four.trace"]]
-    {
-        let workspace = Workspace::with(RING);
-        workspace.write("four.trace", "0\n0\n0 4\n2\n");
-        let splay =
-            |words: &[&str], bug| Outcome::of(workspace.splay(&[words, churn, &["--", bug]].concat()));
-        splay(&["hunt", "app.lua", "--seeds=30"], "none").ended(0);
-        let found = splay(&["hunt", "app.lua", "--seeds=30", "--json"], "trusting");
-        let report: Value = serde_json::from_str(&found.out).unwrap();
-        if churn[1..] == ["--churn=at 1s join 2"] {
-            assert_eq!(found.status, Some(0), "{found:#?}");
-        } else {
-            assert_eq!(report["violation"]["confirmed"], true, "{found:#?}");
-        }
-    }
-}
-
-#[test]
 fn shrinking_keeps_a_size_that_passes_without_faults() {
     let copies = r#"require "splay.base"
     local messages, check = require "splay.messages", require "splay.check"
@@ -142,5 +120,32 @@ fn shipped_protocols_recover_from_a_start_under_a_wrong_clock() {
         let words =
             ["sim", app, "-n5", "--sandbox", "--judge-after=20s", "--for=300s", &faults, "--", arguments];
         Outcome::of(Workspace::new().splay(&words)).ended(0);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn a_hunt_has_the_nodes_of_its_churn() {
+        // The number of nodes differs from seed to seed.
+        let random = "at 0s set replacement ratio 50%\nfrom 1s to 15s const churn 100%";
+        for churn in
+            [&["-n3", "--churn=at 1s join 2"][..], &["-n4", "--churn", random], &["--churn=four.trace"]]
+        {
+            let workspace = Workspace::with(RING);
+            workspace.write("four.trace", "0\n0\n0 4\n2\n");
+            let splay =
+                |words: &[&str], bug| Outcome::of(workspace.splay(&[words, churn, &["--", bug]].concat()));
+            splay(&["hunt", "app.lua", "--seeds=30"], "none").ended(0);
+            let found = splay(&["hunt", "app.lua", "--seeds=30", "--json"], "trusting");
+            let report: Value = serde_json::from_str(&found.out).unwrap();
+            if churn[1..] == ["--churn=at 1s join 2"] {
+                assert_eq!(found.status, Some(0), "{found:#?}");
+            } else {
+                assert_eq!(report["violation"]["confirmed"], true, "{found:#?}");
+            }
+        }
     }
 }

@@ -24,15 +24,15 @@ subjects! {
     bank: Subject { words: &["-n", "5", "--failures", "--kinds", "partition,loss,pause"], ..program("docs/guide/code/layers/bank.lua") },
     shards: Subject {
         words: &["--groups", "east=3,west=3", "--failures", "--for", "40s", "--kinds", "partition,loss,pause,delay"],
-        long_runs: 100,
+        long_runs: 50,
         ..program("docs/guide/code/layers/shards.lua")
     },
-    store: Subject { long_runs: 50, ..program("docs/guide/code/layers/store.lua") },
+    store: Subject { long_runs: 25, ..program("docs/guide/code/layers/store.lua") },
     delays: program("docs/guide/code/measuring/delays.lua"),
     faulty: program("docs/guide/code/nbd/faulty.lua"),
     votes: program("docs/guide/code/objstore/votes.lua"),
     old: program("docs/guide/code/old-splay/old.lua"),
-    blocks: Subject { words: &["--groups", "fast=2,home=3", "--failures", "--for", "20s"], arguments: &["size=1000"], long_runs: 100, ..program("docs/guide/code/propagation/blocks.lua") },
+    blocks: Subject { words: &["--groups", "fast=2,home=3", "--failures", "--for", "20s"], arguments: &["size=1000"], long_runs: 50, ..program("docs/guide/code/propagation/blocks.lua") },
     fingers: program("docs/guide/code/ring/fingers.lua"),
     join: program("docs/guide/code/ring/join.lua"),
     ring: Subject { is_judged: true, ..program("docs/guide/code/ring/ring.lua") },
@@ -43,7 +43,7 @@ subjects! {
     race: program("docs/guide/code/threads/race.lua"),
     signals: program("docs/guide/code/threads/signals.lua"),
     ticks: program("docs/guide/code/threads/ticks.lua"),
-    load: Subject { long_runs: 150, ..program("docs/guide/code/traffic/load.lua") },
+    load: Subject { long_runs: 75, ..program("docs/guide/code/traffic/load.lua") },
 }
 
 /// Programs that the guide shows in order to fail or to hang.

@@ -96,19 +96,6 @@ fn a_hunt_finds_an_update_that_is_never_repaired() {
 }
 
 #[test]
-#[ignore = "full tier: slow"]
-fn only_permanent_faults_break_a_ring() {
-    says(
-        "hunt app.lua -n5 --seeds=100 -- to=next",
-        0,
-        "not tried: crashes and cuts that never end (--permanent)",
-    );
-    let found = violation("hunt app.lua -n5 --seeds=100 --permanent --spare=1 --json -- to=next");
-    assert!(found["faults"].as_str().unwrap().starts_with("group core = {1, "), "{found:#}");
-    assert!(!splay("hunt app.lua -n5 --seeds=100 --permanent", 0).err.contains("not tried"));
-}
-
-#[test]
 fn permanent_faults_that_cannot_work_are_refused() {
     for options in [
         "-n2",
@@ -143,5 +130,22 @@ fn a_hunt_counts_the_runs_with_excused_deadlines() {
         let words = ["hunt", "app.lua", "-n2", "--kinds=pause", "--latency=20ms", runs];
         let said = Outcome::of(workspace.splay(&words)).ended(0).err;
         assert_eq!(said.contains("faults excuse a missed deadline in"), is_excused, "{said}");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn only_permanent_faults_break_a_ring() {
+        says(
+            "hunt app.lua -n5 --seeds=100 -- to=next",
+            0,
+            "not tried: crashes and cuts that never end (--permanent)",
+        );
+        let found = violation("hunt app.lua -n5 --seeds=100 --permanent --spare=1 --json -- to=next");
+        assert!(found["faults"].as_str().unwrap().starts_with("group core = {1, "), "{found:#}");
+        assert!(!splay("hunt app.lua -n5 --seeds=100 --permanent", 0).err.contains("not tried"));
     }
 }

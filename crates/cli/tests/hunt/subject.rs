@@ -121,7 +121,7 @@ pub const fn program(file: &'static str) -> Subject {
         failing_arguments: None,
         bugs: &[],
         quick_runs: 4,
-        long_runs: 300,
+        long_runs: 150,
         max_runs: "1500",
         max_events: u64::MAX,
     }

@@ -65,18 +65,22 @@ fn hyparview_stays_whole_if_the_first_node_crashes_during_the_joins() {
     assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines(), ["true"; 9]);
 }
 
-/// Five nodes with room for five neighbours form a complete graph. If a node gives up its first contact, 7 % of these runs split.
-#[test]
-#[ignore = "full tier: slow"]
-fn hyparview_is_whole_after_many_restarts() {
-    let workspace = Workspace::with(
-        "require 'splay.base'
-         local overlay = require('hyparview').start {}
-         events.run(function() events.sleep(job.started + 50 - misc.time()) print(#overlay:neighbours()) end)",
-    );
-    let faults = "--faults=from 0s to 20s every 0.7s for 0.6s crash 2";
-    for seed in 1..=50 {
-        let words = ["sim", "app.lua", "-n5", "--for=51s", faults, "--seed", &seed.to_string()];
-        assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines(), ["4"; 5], "seed {seed}");
+mod long {
+    use super::*;
+
+    /// Five nodes with room for five neighbours form a complete graph. If a node gives up its first contact, 7 % of these runs split.
+    #[test]
+    #[ignore = "long tier"]
+    fn hyparview_is_whole_after_many_restarts() {
+        let workspace = Workspace::with(
+            "require 'splay.base'
+             local overlay = require('hyparview').start {}
+             events.run(function() events.sleep(job.started + 50 - misc.time()) print(#overlay:neighbours()) end)",
+        );
+        let faults = "--faults=from 0s to 20s every 0.7s for 0.6s crash 2";
+        for seed in 1..=50 {
+            let words = ["sim", "app.lua", "-n5", "--for=51s", faults, "--seed", &seed.to_string()];
+            assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines(), ["4"; 5], "seed {seed}");
+        }
     }
 }

@@ -119,22 +119,6 @@ impl table::Program {
 }
 
 #[test]
-#[ignore = "full tier: slow"]
-fn programs_in_simulations() {
-    assert_right(PROGRAMS.iter().map(|program| {
-        let mut subject = program.subject();
-        for &size in SIZES {
-            subject.vary(size, program.answers(size));
-            subject.run("sim", size, SANDBOX, program.answers(size));
-        }
-        for &size in program.more_sizes {
-            subject.run("sim", size, Variation::Plain, program.answers(size));
-        }
-        subject
-    }));
-}
-
-#[test]
 #[ignore = "full tier: runs in real time"]
 fn programs_on_real_sockets() {
     assert_right(PROGRAMS.iter().map(|program| {
@@ -218,6 +202,22 @@ mod long {
                 .unwrap();
                 subject.source = subject.source.replace("\"splay.utils\"", "\"own_utils\"");
                 subject.run("sim", 1, SANDBOX, same(1));
+            }
+            subject
+        }));
+    }
+
+    #[test]
+    #[ignore = "long tier"]
+    fn programs_in_simulations() {
+        assert_right(PROGRAMS.iter().map(|program| {
+            let mut subject = program.subject();
+            for &size in SIZES {
+                subject.vary(size, program.answers(size));
+                subject.run("sim", size, SANDBOX, program.answers(size));
+            }
+            for &size in program.more_sizes {
+                subject.run("sim", size, Variation::Plain, program.answers(size));
             }
             subject
         }));

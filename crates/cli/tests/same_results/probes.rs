@@ -99,22 +99,6 @@ fn every_probe_is_listed() {
 
 #[test]
 #[ignore = "full tier: slow"]
-fn in_simulations() {
-    assert_pass(
-        &[EVERYWHERE, OUTSIDE_THE_SANDBOX].concat(),
-        &[
-            ("sim", 64, &[]),
-            ("sim", 65, &[]),
-            ("sim", 65, &["--jit"]),
-            ("sim", 1, &["--lua-states=shared"]),
-            ("sim", 3, &["--lua-states=shared"]),
-        ],
-    );
-    assert_pass(EVERYWHERE, &[("sim", 65, &["--sandbox"])]);
-}
-
-#[test]
-#[ignore = "full tier: slow"]
 fn with_long_lists_in_separate_states() {
     assert_pass(&["job_with_defaults"], &[("sim", 257, &["--lua-states=separate"])]);
 }
@@ -195,4 +179,24 @@ fn the_choice_of_lua_states_is_recorded_and_repeated() {
     }
     // The printed addresses differ, so a replay with the other mode would fail.
     assert_ne!(outputs[0], outputs[1]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn in_simulations() {
+        assert_pass(
+            &[EVERYWHERE, OUTSIDE_THE_SANDBOX].concat(),
+            &[
+                ("sim", 64, &[]),
+                ("sim", 65, &[]),
+                ("sim", 65, &["--jit"]),
+                ("sim", 1, &["--lua-states=shared"]),
+                ("sim", 3, &["--lua-states=shared"]),
+            ],
+        );
+        assert_pass(EVERYWHERE, &[("sim", 65, &["--sandbox"])]);
+    }
 }
