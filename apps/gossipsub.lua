@@ -6,8 +6,8 @@
 -- backoff, adaptive gossip and flood publishing from v1.1, and IDONTWANT from v1.2. Added: a node
 -- redials a peer if the link drops. The peer then resends its GRAFT, keeping mesh links
 -- symmetric. In place of libp2p's discovery, a node that knows too few of a topic's subscribers
--- asks random nodes. A new mesh peer gets one last IHAVE, so it can't miss the messages between the
--- latest gossip and the GRAFT. Left out: validation and signatures, batching control messages in
+-- asks random nodes. A new mesh or fanout peer gets one last IHAVE, so it can't miss the messages
+-- since the latest gossip. Left out: validation and signatures, batching control messages in
 -- one frame, peer exchange, IDONTWANT's size threshold and priority, and attack defences (peer
 -- scoring, outbound quotas, opportunistic grafting, spam limits). Seen message IDs never expire,
 -- although they do in the specification.
@@ -113,15 +113,15 @@ function M.start(settings)
     return list
   end
 
-  local function add_to_mesh(peer, topic)
-    if mesh[topic][peer] then return end
-    mesh[topic][peer] = true
+  local function add_peer(set, peer, topic)
+    if set[peer] then return end
+    set[peer] = true
     local ids = recent_ids(topic)
     if #ids > 0 then links.send(peer, "i_have", topic, ids) end
   end
 
   local function graft(peer, topic)
-    add_to_mesh(peer, topic)
+    add_peer(mesh[topic], peer, topic)
     links.send(peer, "graft", topic)
   end
 
@@ -139,7 +139,7 @@ function M.start(settings)
   function on.graft(from, topic)
     if not mesh[topic] then return prune(from, topic, LEAVE_BACKOFF_SECONDS) end
     if misc.time() < backoff_end(from, topic) then return prune(from, topic, p.backoff) end
-    add_to_mesh(from, topic)
+    add_peer(mesh[topic], from, topic)
   end
 
   function on.prune(from, topic, seconds)
@@ -357,9 +357,11 @@ function M.start(settings)
     local set = fanout[topic]
     local missing = p.d - misc.size(set)
     for _, peer in ipairs(misc.random_pick(subscribers(topic, set), missing)) do
-      set[peer] = true
+      add_peer(set, peer, topic)
     end
   end
+
+  local unsent = {} -- by topic: the heartbeat of the oldest own message that had no receiver
 
   local function send_own(message)
     if self.is_stopped then return end
@@ -369,6 +371,7 @@ function M.start(settings)
       fill_fanout(topic)
     end
     local receivers = p.flood and subscribers(topic, {}) or members(mesh[topic] or fanout[topic])
+    if #receivers == 0 then unsent[topic] = unsent[topic] or beat end
     forward(receivers, message)
     accept(message)
   end
@@ -419,6 +422,17 @@ function M.start(settings)
     links.broadcast(misc.random_pick(eligible, count), "i_have", topic, ids)
   end
 
+  local function warn_of_unsent()
+    for topic, since in pairs(unsent) do
+      local has_peers = subscribers(topic, {})[1]
+      if has_peers or beat - since >= GOSSIP_BEATS - 1 then unsent[topic] = nil end
+      if not has_peers and not unsent[topic] and self:population() > 1 then
+        self:warn("a message expired before its publisher found another subscriber;"
+          .. " `join` the topic earlier, or raise `gossipsub.dial`")
+      end
+    end
+  end
+
   local function age_messages()
     beat = beat + 1
     for _, id in ipairs(history[beat - p.history] or {}) do cache[id] = nil end
@@ -449,6 +463,7 @@ function M.start(settings)
         gossip(topic, set)
       end
     end
+    warn_of_unsent()
     age_messages()
   end
 

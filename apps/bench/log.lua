@@ -41,9 +41,7 @@ local needs_successor -- the judge has crashed a replica that claimed to lead
 local count_at_crash -- the commands that this replica had applied when it was stopped
 local judge_position, judge_thread -- node 1 judges, unless it has to exit
 
-local function warn(text)
-  if log.warn then log:warn(text) else print(text) end
-end
+local warn = require("splay.layer_core").warn
 
 local function is_leader() return type(log.is_leader) == "function" and log:is_leader() end
 
@@ -168,25 +166,22 @@ local function crash(position, is_timely)
   end)
 end
 
--- Traffic only decides if no replica claims to lead, or several do.
-local function outranks(one, other)
-  if one.is_leader ~= other.is_leader then return one.is_leader end
-  return one.bytes > other.bytes
-end
-
 local function choose_victim(reports)
-  local highest, lowest = 1, 1
+  local by_traffic, leaders = {}, {}
   for position = 1, p.replicas do
     if not reports[position] then return nil end -- it has crashed already
-    if outranks(reports[position], reports[highest]) then highest = position end
-    if outranks(reports[lowest], reports[position]) then lowest = position end
+    by_traffic[position] = position
+    if reports[position].is_leader then table.insert(leaders, position) end
   end
-  if not reports[highest].is_leader then
-    warn "no replica's `is_leader()` returns true, so the bench treats the busiest as the leader"
+  table.sort(by_traffic, function(a, b) return reports[a].bytes < reports[b].bytes end)
+  if #leaders ~= 1 then
+    warn(("`is_leader()` is true on %d replicas, so the bench treats the busiest as the leader")
+      :format(#leaders))
   end
-  local victim = p.crash == "leader" and highest or lowest
-  needs_successor = reports[victim].is_leader
-  return victim
+  local leader = #leaders == 1 and leaders[1] or by_traffic[p.replicas]
+  if p.crash == "follower" then return by_traffic[by_traffic[1] == leader and 2 or 1] end
+  needs_successor = #leaders == 1
+  return leader
 end
 
 local function has_successor(reports)

@@ -161,3 +161,24 @@ fn gossipsub_loses_nothing_when_a_node_returns_to_the_mesh() {
     );
     assert_eq!(splay(&workspace, "sim app.lua -n 4 --seed 1 --for 40s").ended(0).lines().len(), 4 * 200);
 }
+
+#[test]
+fn gossipsub_delivers_to_a_lone_subscriber_or_warns() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local channel = require('gossipsub').start { dial = 4, receive = function(message) print(message.data) end }
+         if job.position == 2 then channel:join 'rare' end
+         events.run(function()
+           events.sleep(8)
+           if job.position == 1 then channel:publish('rare', 'news') end
+         end)",
+    );
+    let mut warnings = 0;
+    for seed in 1..=8 {
+        let outcome = splay(&workspace, &format!("sim app.lua -n 30 --seed {seed} --for 15s")).ended(0);
+        let has_warned = outcome.err.contains("a message expired");
+        assert_eq!(outcome.lines().is_empty(), has_warned, "seed {seed}");
+        warnings += u32::from(has_warned);
+    }
+    assert!((1..8).contains(&warnings), "{warnings}");
+}

@@ -88,9 +88,11 @@ fn the_bench_rejects_a_single_server_without_failover() {
     assert!(outcome.err.contains("treats the busiest as the leader"), "{outcome:#?}");
     sim(&workspace, "-n6 -- replicas=3").ended(1);
 
-    let lie = "function self.is_leader() return job.position == 3 end self:set_ready()";
-    workspace.write("single.lua", &read("tests/layers/log/single.lua").replace("self:set_ready()", lie));
-    assert!(sim(&workspace, "-n6").ended(1).out.contains("`is_leader()` returns true after the crash"));
+    for (claim, reason) in [("== 3", "`is_leader()` returns true after"), ("~= 2", "no answer after")] {
+        let lie = format!("function self.is_leader() return job.position {claim} end self:set_ready()");
+        workspace.write("single.lua", &read("tests/layers/log/single.lua").replace("self:set_ready()", &lie));
+        assert!(sim(&workspace, "-n6").ended(1).out.contains(reason), "{claim}");
+    }
 
     // Stopping its layer doesn't stop a server that uses plain remote calls, on the judge's node or another.
     let plain = read("tests/layers/log/single.lua")
