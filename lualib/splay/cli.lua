@@ -4,7 +4,7 @@
 --- local cli = require "splay.cli"
 --- local p = cli.parameters { period = 1, name = "ring", crash = 0, stay = false }
 --- p.period  --> 1
---- -- and after `splay run app.lua -n 50 -- period=0.5 stay`, 0.5
+--- -- With `splay run app.lua -n 50 -- period=0.5 stay`, p.period is 0.5.
 --- ```
 ---
 --- Since: 0.1
@@ -138,7 +138,7 @@ end
 
 --- Makes this instance crash with a given probability. At a random time, the instance prints a line
 --- and exits immediately, without notifying the other instances. The first instance never crashes,
---- because in most applications it judges the others. Overlay plots (see `view`) treat a crashed
+--- because it usually has to check the final result. Overlay plots (see `view`) treat a crashed
 --- instance as dead.
 ---
 --- `cli.crash(0, 20)  --> nil`

@@ -25,6 +25,7 @@ mod runtime;
 mod scheduling;
 mod shadows;
 mod sharing;
+mod slips;
 mod surroundings;
 mod tree;
 mod types;
@@ -259,6 +260,7 @@ impl Source {
             shadows::check,
             sharing::check,
             printing::check,
+            slips::check,
         ] {
             check(&view, &mut findings);
         }

@@ -116,7 +116,7 @@ fn status_as_result(view: &View<'_>, variable: Local, values: &[Expr]) -> Option
     let name = view.names.called_library_name(call)?;
     let has_status = name == "pcall"
         || name.ends_with(".acall")
-        || name == "splay.events.wait" && call.arguments.len() == 2;
+        || name == "splay.events.wait" && call.arguments.len() == 2 && fires_values(view);
     if !has_status || !is_used_as_data(view, &view.chunk.body, variable) {
         return None;
     }
@@ -130,6 +130,16 @@ fn status_as_result(view: &View<'_>, variable: Local, values: &[Expr]) -> Option
         message,
         format!("write `local ok, {variable} = {callee}(...)`"),
     ))
+}
+
+fn fires_values(view: &View<'_>) -> bool {
+    let mut found = false;
+    each_expr(&view.chunk.body, |expr| {
+        let call = expr.call().filter(|call| call.arguments.len() > 1);
+        found |= call.and_then(|call| view.names.called_library_name(call)).as_deref()
+            == Some("splay.events.fire");
+    });
+    found
 }
 
 fn ignored(view: &View<'_>, expr: &Expr) -> Option<Finding> {

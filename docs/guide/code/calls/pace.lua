@@ -8,7 +8,7 @@ local rpc = require("splay." .. p.over)
 function add(a, b) return a + b end
 
 local function microseconds(started, calls)
-  return ("%.0f us a call"):format((misc.time() - started) / calls * 1e6)
+  return ("%.0f us per call"):format((misc.time() - started) / calls * 1e6)
 end
 
 events.run(function()

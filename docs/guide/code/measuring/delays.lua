@@ -28,13 +28,13 @@ events.run(function()
   local mine = measure()
   if job.position > 1 then return events.sleep(60) end -- wait for instance 1 to stop everyone
 
-  print("mine, in ms:", stats.summary(mine))
+  print("this instance (ms):", stats.summary(mine))
   events.sleep(0.5)
   local total, answers, count = stats.running(), parallel.ask(rpc, job.nodes, "measured")
   for i = 1, #job.nodes do
     if answers[i] then total:merge(answers[i]) end
   end
-  print("all, in ms:", count .. " instances,", total:text())
+  print("overall (ms):", count .. " instances,", total:text())
   print(stats.histogram(0, 1, 5, mine):text(30))
   parallel.ask(rpc, nodes.without(job.nodes, job.me), "events.exit", 1)
   events.exit()

@@ -7,5 +7,5 @@ for line in io.lines(arg[1]) do
   if event.event == "started" then last_start = event end
   if event.event == "ended" then first_end = first_end or event end
 end
-print("last to start:", last_start.instance, "first to end:", first_end.instance)
-print("CPU of that one:", first_end.usage.cpu_seconds)
+print("last to start:", last_start.instance, "first to exit:", first_end.instance)
+print("its CPU time:", first_end.usage.cpu_seconds)

@@ -1,0 +1,110 @@
+//! Finds slips that leave a program running with a wrong result: a field or string that is misspelt in one place, a missing key
+//! that is compared with `false`, and swapped arguments.
+
+use std::collections::BTreeMap;
+
+use splay_model::similarity::most_similar;
+
+use crate::calls::remote_name;
+use crate::tree::{Call, Expr, ExprKind, Item, Op, StatKind, each_expr, each_index, each_stat};
+use crate::{Finding, FindingKind, View};
+
+pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
+    if !view.is_whole_program() {
+        return;
+    }
+    let mut strings: BTreeMap<String, usize> = BTreeMap::new();
+    each_expr(&view.chunk.body, |expr| {
+        if let ExprKind::Text(text) = &expr.kind {
+            *strings.entry(text.clone()).or_default() += 1;
+        }
+    });
+    each_stat(&view.chunk.body, |stat| {
+        if let StatKind::Assign(targets, values) = &stat.kind {
+            findings.extend(misspelt_update(view, &targets[0], &values[0]));
+        }
+    });
+    each_expr(&view.chunk.body, |expr| match &expr.kind {
+        ExprKind::Binary(Op::Equality, left, right) => {
+            findings.extend(capitalized(&strings, right).or_else(|| false_for_missing(view, left, right)));
+        }
+        ExprKind::Call(call) => findings.extend(swapped_arguments(view, call)),
+        _ => {}
+    });
+}
+
+/// Finds `t.cuont = t.count + 1`.
+fn misspelt_update(view: &View<'_>, target: &Expr, value: &Expr) -> Option<Finding> {
+    let ExprKind::Binary(Op::Add | Op::Arithmetic | Op::Concat, old, _) = &value.kind else { return None };
+    let (ExprKind::Index(table, key), ExprKind::Index(old_table, old_key)) = (&target.kind, &old.kind) else {
+        return None;
+    };
+    let (name, old_name) = (key.text()?, old_key.text()?);
+    if name == old_name || view.text_of(table)? != view.text_of(old_table)? {
+        return None;
+    }
+    most_similar(name, [old_name].into_iter())?;
+    let mut is_read =
+        !view.types.is_table(view.types.of(table), |table| !table.is_open && !table.is_used_as_dict);
+    each_index(&view.chunk.body, |_, key, is_target| is_read |= !is_target && key.text() == Some(name));
+    let message = format!("this creates a field `{name}`, which is never read");
+    (!is_read).then(|| {
+        Finding::new(key.at, FindingKind::UnknownField, message, format!("did you mean `{old_name}`?"))
+    })
+}
+
+/// Finds `role == "Leader"` in a program that writes "leader" everywhere else.
+fn capitalized(strings: &BTreeMap<String, usize>, literal: &Expr) -> Option<Finding> {
+    let text = literal.text().filter(|text| text.len() > 2 && strings.get(*text) == Some(&1))?;
+    let other = strings.keys().find(|other| {
+        *other != text && other.eq_ignore_ascii_case(text) && other.as_bytes()[1..] == text.as_bytes()[1..]
+    })?;
+    let message = format!("strings are case-sensitive, and \"{text}\" appears nowhere else");
+    Some(Finding::new(literal.at, FindingKind::NeverEqual, message, format!("did you mean \"{other}\"?")))
+}
+
+/// Finds `seen[id] == false` for a set, which only holds `true`.
+fn false_for_missing(view: &View<'_>, lookup: &Expr, literal: &Expr) -> Option<Finding> {
+    let (ExprKind::Index(set, _), ExprKind::Bool(false)) = (&lookup.kind, &literal.kind) else { return None };
+    let tables = view.types.of(set);
+    let mut is_set = matches!(&view.names.value(set).kind, ExprKind::Table(items) if items.is_empty())
+        && view.types.is_table(tables, |table| !table.is_open && !table.is_list());
+    each_stat(&view.chunk.body, |stat| {
+        let StatKind::Assign(targets, values) = &stat.kind else { return };
+        for (index, target) in targets.iter().enumerate() {
+            if matches!(&target.kind, ExprKind::Index(table, _) if view.types.of(table).shares_table_with(tables))
+            {
+                is_set &= values
+                    .get(index)
+                    .is_some_and(|value| matches!(value.kind, ExprKind::Bool(true) | ExprKind::Nil));
+            }
+        }
+    });
+    let message = format!("{} never holds `false`; a missing key gives nil", view.subject(set));
+    is_set.then(|| Finding::new(literal.at, FindingKind::NeverEqual, message, "write `not set[key]`"))
+}
+
+/// Finds `{ "put", value, key }` for a remote `put(key, value)`. Short names, as in `gcd(b, a)`, are often swapped on purpose.
+fn swapped_arguments(view: &View<'_>, call: &Call) -> Option<Finding> {
+    let name = remote_name(view, call)?;
+    let ExprKind::Table(items) = &call.arguments.get(1)?.kind else { return None };
+    let global = Expr { at: name.at, kind: ExprKind::Global(name.text()?.to_owned()) };
+    let function = &view.types.function_numbered(*view.names.functions(&global).first()?)?.definition;
+    let given = items
+        .iter()
+        .skip(1)
+        .filter_map(Item::positional)
+        .map(|value| view.text_of(value).unwrap_or_default());
+    let pairs: Vec<(String, String)> =
+        function.parameters.iter().map(|one| view.chunk.locals[*one].name.clone()).zip(given).collect();
+    let (first, second) = pairs.iter().find(|(one, other)| {
+        one != other && one.len() > 1 && pairs.contains(&(other.clone(), one.clone()))
+    })?;
+    let message = format!("`{}` expects `{first}` and `{second}` in the opposite order", name.text()?);
+    Some(Finding::new(
+        name.at,
+        FindingKind::Arguments,
+        message,
+        "arguments are matched by position, not by name",
+    ))
+}
