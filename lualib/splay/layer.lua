@@ -282,7 +282,7 @@ end
 ---@return splay.messages.Node[]
 function Layer:first_view(count)
   if self._members then return require("splay.layer_members").draw(self, count) end
-  return require("splay.messages").nodes(count)
+  return base.globals().require("splay.messages").nodes(count)
 end
 
 --- Warns the user that the layer can't work properly. Each distinct warning is printed once and
