@@ -16,6 +16,7 @@
 -- Prints: `log correct: 6 nodes, 4 replicas, 150 commands` or `log wrong: reason`.
 require "splay.base"
 local check, cli, load = require "splay.check", require "splay.cli", require "splay.load"
+local layer = require "splay.layer"
 local measure, messages = require "splay.measure", require "splay.messages"
 local nodes, parallel = require "splay.nodes", require "splay.parallel"
 local proof, rpc = require "splay.proof", require "splay.urpc"
@@ -41,7 +42,8 @@ local needs_successor -- the judge has crashed a replica that claimed to lead
 local count_at_crash -- the commands that this replica had applied when it was stopped
 local judge_position, judge_thread -- node 1 judges, unless it has to exit
 
-local warn = require("splay.layer_core").warn
+-- The module under test may not be a layer.
+local function warn(text) (layer.find "bench" or layer.new "bench"):warn(text) end
 
 local function is_leader() return type(log.is_leader) == "function" and log:is_leader() end
 
@@ -142,7 +144,7 @@ local function crash(position, is_timely)
   if crashed then return end
   crashed = position
   if position == job.position then
-    require("splay.layer").stop_all()
+    layer.stop_all()
     count_at_crash = service.progress()
     events.thread(function() -- after the reply to this call
       rpc.stop_server(job.me.port)
@@ -255,7 +257,7 @@ local function property()
   end
   local may_crash = not crashed and p.crash ~= "none"
   local victim = may_crash and p.crash ~= "" and choose_victim(reports)
-  if victim == 1 and own == 1 and require("splay.layer").find(log.name) ~= log then
+  if victim == 1 and own == 1 and layer.find(log.name) ~= log then
     hand_over(all)
     return false, "replica 2 has not taken over as the judge", all
   elseif victim then

@@ -65,9 +65,7 @@ local function check(overlay, crash, stay)
 end
 
 local function start(cyclon)
-  local total = job.total or #job.nodes
-  -- Like `nodes.population()`, but without a copy of that library in every node.
-  local population = require("splay.layer_core").population(total, job.position)
+  local total, population = job.total or #job.nodes, require("splay.nodes").population()
   local p = require("splay.cli").parameters {
     c = 8, l = 4, period = math.min(math.max(0.25, population / 1000), 10), rejoin = true,
     chain = false,

@@ -50,7 +50,7 @@ fn the_most_used_module_comes_first() {
 fn globals_come_before_functions_of_that_name() {
     let out = doc(&["view"]).ended(0).out;
     assert!(
-        out.starts_with("view   (global)\n\n  A table that the application sets to show its overlay"),
+        out.starts_with("view   (global)\n\n  A table that the application sets to describe its overlay"),
         "{out}"
     );
     let fields = out.find("\nFields\n").expect("its fields");
