@@ -46,7 +46,12 @@ async fn the_leader_is_killed_and_the_job_ends_through_the_other() {
     let other = spawn(second.path(), 0, &settings).await;
     assert!(!leader.is_standby && other.is_standby);
     // If the leader's machine dies, the database notices it soon.
-    let keepalives = server.seconds_to_keepalives();
+    let mut keepalives = Vec::new();
+    // The kernel shows a connection's retransmission timer instead while it has unacknowledged data.
+    for _ in 0..10 {
+        keepalives.extend(server.seconds_to_keepalives());
+        tokio::time::sleep(Duration::from_millis(70)).await;
+    }
     assert!(keepalives.iter().any(|seconds| *seconds <= 10), "{keepalives:?}");
 
     // Everything also works through the standby controller: users, join tokens, sessions of
