@@ -4,7 +4,7 @@
 ---
 --- Unlike LuaSec, this module makes clients verify the server's certificate by default.
 ---
---- ```lua not run: a server with a certificate is needed
+--- ```lua not run: requires a server with a certificate
 --- local c = socket.connect("localhost", 443)
 --- c = ssl.wrap(c, { mode = "client", cafile = "ca.pem" })
 --- c:sni("localhost")
@@ -24,7 +24,7 @@ local M = { _VERSION = "1.3.2" }
 --- for a server. With "peer", a server verifies a client's certificate only if the client presents
 --- one. Use `{ "peer", "fail_if_no_peer_cert" }` to reject clients that don't
 ---@field cafile string? a PEM file of trusted certificates, either certificate authorities or the
---- peer's own (default: the public web's root authorities). A certificate marked `CA:FALSE` vouches
+--- peer's own (default: the standard public root CAs). A certificate marked `CA:FALSE` vouches
 --- only for itself
 ---@field certificate string? a PEM file containing this side's certificate and its chain
 ---@field key string? a PEM file containing this side's unencrypted private key

@@ -59,7 +59,7 @@ job.name = nil
 --- The variables that the user set when submitting the job, keyed by name. The table is empty if
 --- none were set.
 ---
---- ```lua not run: a job made by hand has none
+--- ```lua not run: not available in a manually created job
 --- job.env.TARGET  --> "10.0.0.1"
 --- ```
 ---@type table<string, string>
@@ -69,7 +69,7 @@ job.env = nil
 --- `etcd.new()` creates a client for it. Under `splay run` and `splay sim`, every job has a key
 --- store. On a testbed, a job has to request one.
 ---
---- ```lua not run: a job made by hand has none
+--- ```lua not run: not available in a manually created job
 --- job.etcd  --> "http://127.0.0.1:40321"
 --- ```
 ---@type string?

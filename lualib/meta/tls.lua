@@ -4,7 +4,7 @@
 --- A TLS connection, as returned by `ssl.wrap`. It supports all the methods of a TCP socket, plus
 --- the ones below.
 ---
---- ```lua not run: a server with a certificate is needed
+--- ```lua not run: requires a server with a certificate
 --- local c = assert(socket.connect("localhost", 443))
 --- c = assert(ssl.wrap(c, { mode = "client", cafile = "ca.pem" }))
 --- ```

@@ -3,7 +3,7 @@
 --- parameters. Set `keepalive` to keep a connection open for the next request. A request suspends
 --- only the calling thread.
 ---
---- ```lua not run: it shows forms alone
+--- ```lua not run: it only illustrates the syntax
 --- local body, code, headers, status = http.request("http://localhost/")
 --- body, code = http.request("http://localhost/form", "a=1&b=2")
 --- http.request{ url = "http://localhost/", sink = ltn12.sink.file(io.open("page", "wb")) }

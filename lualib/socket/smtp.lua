@@ -91,7 +91,7 @@ end
 
 --- Upgrades the connection to TLS with STARTTLS.
 ---
---- ```lua not run: a server with a certificate is needed
+--- ```lua not run: requires a server with a certificate
 --- s:starttls({ mode = "client", cafile = "ca.pem" })
 --- ```
 ---
@@ -133,7 +133,7 @@ function Connection:rcpt(to)
   return self.try(self.tp:check("2.."))
 end
 
---- Sends the message itself. The source must already double any dot at the start of a line (see
+--- Sends the message itself. The data from the source must already be dot-stuffed (see
 --- `mime.stuff`).
 ---
 --- `s:greet()`
@@ -173,7 +173,7 @@ function Connection:close() return self.tp:close() end
 
 --- Authenticates with AUTH LOGIN.
 ---
---- ```lua not run: a server that asks for a name and a password is needed
+--- ```lua not run: requires a server that prompts for a login
 --- s:greet()
 --- s:login("me", "secret")
 --- ```
@@ -211,7 +211,7 @@ end
 --- Authenticates with a mechanism that the server supports. It does nothing if the user name or the
 --- password is missing.
 ---
---- ```lua not run: a server that offers it is needed
+--- ```lua not run: requires a server that supports AUTH PLAIN
 --- s:auth("me", "secret", "250 AUTH PLAIN")
 --- ```
 ---

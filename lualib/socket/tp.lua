@@ -168,7 +168,7 @@ end
 
 --- Upgrades the connection to TLS. See `ssl.wrap`.
 ---
---- ```lua not run: a server with a certificate is needed
+--- ```lua not run: requires a server with a certificate
 --- c:secure({ mode = "client", cafile = "ca.pem" })  --> 1
 --- ```
 ---

@@ -6,7 +6,7 @@
 --- path is limited to 107 bytes and ends at the first zero byte, so abstract socket names aren't
 --- supported.
 ---
---- ```lua not run: a server is needed
+--- ```lua not run: requires a server
 --- local unix = require "socket.unix"
 --- local c = unix()
 --- c:connect("/run/redis/redis.sock")  --> 1

@@ -1,7 +1,7 @@
 --- Defines the globals that most applications use: `socket`, `events`, `log`, `misc`, `coxpcall`
 --- and the `splay` namespace. For example, `splay.rpc` is equivalent to `require "splay.rpc"`.
 ---
---- ```lua not run: it is the main chunk that calls `events.run`
+--- ```lua not run: only the main chunk can call `events.run`
 --- require "splay.base"
 --- events.run(function()
 ---   print("hello world")

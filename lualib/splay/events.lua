@@ -133,7 +133,7 @@ end
 
 --- Starts the scheduler. Call it from the main chunk. It returns once no thread can ever run again.
 ---
---- ```lua not run: it is the main chunk that calls it
+--- ```lua not run: only the main chunk can call it
 --- events.run(function()
 ---   print("hello")
 --- end)

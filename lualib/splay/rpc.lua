@@ -16,7 +16,7 @@ M.stats = core.calls
 --- Restricts remote callers to a single global. The restriction applies to
 --- every transport. Calling `offer` again replaces the previous choice.
 ---
---- ```lua not run: it holds for the whole program
+--- ```lua not run: it affects the whole program
 --- function answer() return 42 end
 --- rpc.offer("answer")
 --- rpc.server(20114)

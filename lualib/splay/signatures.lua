@@ -17,7 +17,7 @@
 --- take. Either way, no function lets a node sign on behalf of another.
 ---
 --- Neither `sign` nor `verify` yields to other threads, so a handler can test its state, verify a
---- signature and update the state atomically. Instead, the cost advances the instance's clock. Any
+--- signature and update the state atomically. Each call just advances the instance's clock. Any
 --- messages, output and samples that follow are held back until the processor has finished the
 --- work, and are lost if the instance crashes first. Changes to files take effect immediately.
 ---

@@ -3,7 +3,7 @@
 --- `key` and `protocol`. The client verifies the server's certificate and host name unless `verify`
 --- is "none".
 ---
---- ```lua not run: a server with a certificate is needed
+--- ```lua not run: requires a server with a certificate
 --- local body, code = https.request("https://localhost/")
 --- https.request{ url = "https://localhost:8443/", cafile = "ca.pem", sink = sink }
 --- ```
@@ -138,7 +138,7 @@ end
 
 --- Requests a URL over TLS. The arguments and results are the same as for `socket.http.request`.
 ---
---- ```lua not run: a server with a certificate is needed
+--- ```lua not run: requires a server with a certificate
 --- https.request("https://localhost/")  --> "<html>...", 200, {...}, "HTTP/1.1 200 OK"
 --- ```
 ---

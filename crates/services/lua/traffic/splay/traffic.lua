@@ -239,7 +239,7 @@ end
 
 --- Runs a test, as the client, against another node that has called `start`.
 ---
---- ```lua not run: another node is needed
+--- ```lua not run: requires another node
 --- local metrics = traffic.test(job.nodes[2], { workload = "tcp_stream", length = 5 })
 --- metrics.server.throughput_Mbps  --> e.g. 94.1
 --- ```
@@ -259,7 +259,7 @@ end
 --- Generates background load during an experiment by streaming data to a node until you stop it.
 --- The receiving node must have called `start`.
 ---
---- ```lua not run: another node is needed
+--- ```lua not run: requires another node
 --- local load = traffic.load(job.nodes[2], { workload = "udp_stream", rate = 1e6 })
 --- events.sleep(10)
 --- load:stop()
@@ -317,7 +317,7 @@ end
 --- Measures the network between every pair of nodes, one pair at a time: first latency with tcp_rr,
 --- then bandwidth with tcp_stream. All nodes must have called `start`.
 ---
---- ```lua not run: other nodes are needed
+--- ```lua not run: requires other nodes
 --- local matrix = traffic.matrix(job.nodes, { length = 1 })
 --- io.open("matrix.svg", "w"):write(traffic.heatmap(matrix, "latency")):close()
 --- ```
