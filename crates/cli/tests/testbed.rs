@@ -453,7 +453,7 @@ fn a_testbed_is_shared() {
         splay node $node --drain | grep -q 'online, drained'\n\
         splay users limit admin --seats 5\n\
         first=$(splay submit idle.lua -n 4 --detach)\n\
-        until splay job $first | grep -q running; do sleep 0.2; done\n\
+        until splay job $first | grep -q '^state  *running'; do sleep 0.2; done\n\
         second=$(splay submit idle.lua -n 2 --detach)\n\
         splay job $second\n\
         splay usage\n\
