@@ -2,7 +2,7 @@
 --
 -- M. Yin, D. Malkhi, M. K. Reiter, G. Golan Gueta, I. Abraham, "HotStuff: BFT Consensus with
 -- Linearity and Responsiveness", PODC 2019. This module implements chained HotStuff with the rules
--- of algorithm 4. Votes go to the next leader. A quorum certificate (QC) is a list of n - f
+-- of algorithm 4. Votes go to the next leader. A quorum certificate (QC) is a list of 2f + 1
 -- signatures, not a threshold signature. The parent of a block is the block that its QC certifies.
 -- Skipped views have no blank blocks, so a commit takes three consecutive views. The paper leaves
 -- the pacemaker open: here a leader stays for several views, and replicas synchronize views as in
@@ -27,7 +27,7 @@ local FETCH_BYTES = 4e6 -- of the blocks in one answer; a reliable link carries 
 
 local function start_replica(self, service)
   local p, on, me, n, f = self.p, self.on, job.position, service.n, service.f
-  local quorum = n - f
+  local quorum = service.quorum
 
   -- Blocks ------------------------------------------------------------------------------------
 
@@ -336,7 +336,6 @@ function M.start(settings, harness)
   local function receivers() return service.replicas end
   self.service, self.client = service, require "pbft.client"(self, service, receivers)
   if self.is_replica then start_replica(self, service) else self.view = { status = "client" } end
-  self.is_byzantine = true
   self:set_ready()
   return self
 end

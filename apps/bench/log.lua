@@ -10,7 +10,7 @@
 --             limit=120       seconds after the load for the last commands, crash and recovery
 --             snapshots=true  false: the protocol gets neither `snapshot` nor `restore`
 --             crash=leader    the replica that stops after the load: leader, follower or none.
---                             With too few replicas to survive that, the default is none
+--                             With fewer than three replicas, the default is none
 -- Measures: `latency`, `failed`, `throughput` and `pending` of `splay.load`, and the seconds of the
 --    `recovery` from the crash.
 -- Prints: `log correct: 6 nodes, 4 replicas, 150 commands` or `log wrong: reason`.
@@ -302,7 +302,10 @@ function M.run(default_protocol)
   bench_report, bench_crash, bench_move_judge = report, crash, move_judge
   assert(rpc.server(job.me.port))
   log = require(p.protocol).start(settings)
-  if p.crash == "" and p.replicas >= (log.is_byzantine and 4 or 3) then p.crash = "leader" end
+  if p.crash == "" and p.replicas >= 3 then p.crash = "leader" end
+  if p.crash == "" and job.position == 1 then
+    warn "failover isn't tested with fewer than three replicas; `crash=none` silences this warning"
+  end
   local has_members = type(log.members) == "function" and #log:members() < job.total
   if has_members or log.p and (log.p.replicas or p.replicas) ~= p.replicas then
     error("the bench chooses the replicas; set its own parameter `replicas` instead", 0)

@@ -23,7 +23,7 @@
 -- Proves: Correct replicas commit the same non-empty blocks in the same order. Each request is
 --    executed once and gets its own result. All replicas finish in the same state.
 --    `splay hunt --permanent` checks that clients keep getting replies and that the replicas in the
---    core execute their requests, provided that the core contains n - f replicas.
+--    core execute their requests, provided that the core contains a quorum of replicas.
 require "splay.base"
 local experiment = require "pbft.experiment"
 

@@ -5,7 +5,7 @@ local is_executed = recovery.is_executed
 
 local RECOVERY_TIMEOUTS = 23 -- each view change that fails doubles the timeout
 
--- The core is only a majority, but these protocols need n - f replicas. With four replicas that is
+-- The core is only a majority, but these protocols need a full quorum. With four replicas that is
 -- the same. With more, use `--spare`, or some runs demand nothing.
 local function makes_progress(core)
   local replicas = {}
@@ -23,7 +23,7 @@ return function(log)
     log.client.invoke = invoke -- its result is the length of the list
     return function()
       if not log.is_replica then return { client = client } end
-      local machine, quorum = service.machine, service.n - service.f
+      local machine, quorum = service.machine, service.quorum
       return { client = client, length = machine.length, digest = machine.digest, quorum = quorum }
     end
   end)

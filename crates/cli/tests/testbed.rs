@@ -364,7 +364,7 @@ fn churn_is_replayed_and_a_killed_controller_comes_back() {
     workspace.write("day.trace", "0 6\n0 2 4 6\n1 3\n0 6\n");
     let script = "\
         id=$(splay submit alive.lua --churn day.trace --detach)\n\
-        until splay job $id | grep -q running; do sleep 0.1; done\n\
+        until splay job $id | grep -q '^state  *running'; do sleep 0.1; done\n\
         kill -9 $(cat $SPLAY_UP/controller.pid)\n\
         until splay jobs > jobs; do sleep 0.1; done\n\
         splay logs $id -f > lines\n\

@@ -12,7 +12,7 @@ const fn twinned(file: &'static str, bugs: &'static [Bug]) -> Subject {
 
 const PBFT_VOTES: &[&str] = &["committed[", "commit(|committed("];
 const PBFT_BUGS: &[Bug] = &[
-    patched("a quorum of 2f", "quorum = n - f", "quorum = 2 * f", PBFT_VOTES),
+    patched("a quorum of 2f", "quorum = service.quorum", "quorum = 2 * f", PBFT_VOTES),
     patched(
         "a second vote in one view",
         "if not has_voted then accept(proposal) end",
@@ -30,7 +30,7 @@ const PBFT: Subject = twinned("apps/pbft.lua", PBFT_BUGS);
 
 const HOTSTUFF_VOTES: &[&str] = &["committed[", "vote(|proposal("];
 const HOTSTUFF_BUGS: &[Bug] = &[
-    patched("a quorum of 2f", "quorum = n - f", "quorum = 2 * f", HOTSTUFF_VOTES),
+    patched("a quorum of 2f", "quorum = service.quorum", "quorum = 2 * f", HOTSTUFF_VOTES),
     patched(
         "a second vote in one view",
         "block.view > voted_view",

@@ -69,7 +69,7 @@ fn a_log_warns_of_faults_that_it_cannot_survive() {
     says(&workspace, "sim app.lua -n 4 --for 3s --faults replica -- raft", 0, warning);
     let outcome = splay(&workspace, "sim app.lua -n 4 --for 3s --faults client -- raft").ended(0);
     assert!(!outcome.err.contains("warning"), "{outcome:#?}");
-    says(&workspace, "sim app.lua -n 4 --for 1s -- pbft", 0, "fewer than four replicas tolerate no fault");
+    says(&workspace, "sim app.lua -n 4 --for 1s -- pbft", 0, "tolerate no Byzantine fault");
 }
 
 #[test]
@@ -263,6 +263,19 @@ fn scribe_reports_the_settings_that_pastry_uses() {
     let outcome = splay(&workspace, "sim app.lua -n 2 --for 9s -- pastry.leafs=8").ended(0);
     assert_eq!(outcome.lines(), ["8", "8"]);
     assert!(outcome.err.contains("`leafs` has no effect"), "{outcome:#?}");
+}
+
+/// Pastry's default period depends on the population, which grows here before Scribe joins.
+#[test]
+fn scribe_does_not_mistake_an_earlier_default_for_a_setting() {
+    let workspace = Workspace::with(
+        "local channel = require('scribe').start {}
+         require('splay.nodes').population = function() return 4000 end
+         events.run(function() channel:wait_ready() print(channel.p.period) end)",
+    );
+    let outcome = splay(&workspace, "sim app.lua -n 1 --for 9s -- pastry.period=3").ended(0);
+    assert_eq!(outcome.lines(), ["3"]);
+    assert!(!outcome.err.contains("has no effect"), "{outcome:#?}");
 }
 
 #[test]

@@ -107,12 +107,13 @@ fn the_bench_rejects_a_single_server_without_failover() {
 }
 
 #[test]
-fn three_replicas_suffice_for_a_crash_unless_the_protocol_is_byzantine() {
+fn three_replicas_suffice_for_a_crash() {
     for protocol in PROTOCOLS {
-        let workspace = bench("renamed");
-        workspace.write("renamed.lua", &format!("return require '{protocol}'"));
-        let out = sim(&workspace, "-n5 --seed=1 -- replicas=3 seconds=2").ended(0).out;
-        assert_eq!(out.contains("could not crash"), BYZANTINE.contains(&protocol), "{out}");
+        let workspace = bench(protocol);
+        let outcome = sim(&workspace, "-n5 --seed=1 -- replicas=3 seconds=2").ended(0);
+        assert!(workspace.read("runs/app/latest/samples.csv").contains(",recovery,"), "{outcome:#?}");
+        let outcome = sim(&workspace, "-n5 --seed=1 -- replicas=2 seconds=2").ended(0);
+        assert!(outcome.err.contains("failover isn't tested"), "{outcome:#?}");
     }
 }
 
