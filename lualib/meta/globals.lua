@@ -50,7 +50,7 @@ job.total = nil
 ---@type string
 job.ref = nil
 
---- The job's name on a testbed.
+--- The job's name, when running on a testbed.
 ---
 --- `job.name  --> nil`
 ---@type string?
@@ -65,9 +65,9 @@ job.name = nil
 ---@type table<string, string>
 job.env = nil
 
---- The URL of the key store shared by the job's instances. The store implements etcd's v2 API, and
---- `etcd.new()` creates a client for it. Under `splay run` and `splay sim`, every job has a key
---- store. On a testbed, a job has to request one.
+--- The URL of the key-value store shared by the job's instances. The store implements etcd's v2
+--- API, and `etcd.new()` creates a client for it. Under `splay run` and `splay sim`, every job has
+--- a key-value store. On a testbed, a job has to request one.
 ---
 --- ```lua not run: not available in a manually created job
 --- job.etcd  --> "http://127.0.0.1:40321"
@@ -111,7 +111,7 @@ job.first = nil
 
 --- Returns the live nodes if the job has churn, and the nodes in `job.nodes` otherwise. Calling
 --- `job.nodes()` gives the same result. On a testbed, the list is updated about a second after an
---- instance exits, crashes, moves or loses its machine.
+--- instance exits, crashes or is moved, or after its machine becomes unavailable.
 ---
 --- `#job.get_live_nodes()  --> 3`
 ---@return splay.Node[]
@@ -130,9 +130,9 @@ job.on_stop = nil
 
 --- A table that the application sets to describe its overlay. `splay plot` and `splay run --plot`
 --- draw the overlay as a ring, a tree or a graph. Each field is either a value or a function that
---- returns the value. The runtime reads the fields when the instance stops, for whatever reason,
---- and on a testbed also whenever a user inspects the job. These functions therefore must not wait
---- or have side effects. A node is represented by a table with `ip` and `port`.
+--- returns the value. The runtime reads the fields when the instance stops for any reason. On a
+--- testbed, it also reads them whenever a user inspects the job. These functions therefore must not
+--- wait or have side effects. A node is represented by a table with `ip` and `port`.
 ---
 --- ```lua
 --- local n = { id = 5, successor = { ip = "127.0.0.1", port = 20001 } }
@@ -239,9 +239,9 @@ events = nil
 
 --- Flushes a file and blocks until its data is on disk, where it will survive a machine failure.
 --- `file:sync()` is equivalent. If you pass a file name, the directory entry is made durable too,
---- so do this after `os.rename`. After `os.remove`, pass the name of the folder, such as `"."`. The
---- instance's other threads are blocked during the call. In a simulation, the call takes no time,
---- and limits how much data a [power failure](../simulation.md#files) can lose.
+--- so pass the name after `os.rename`. After `os.remove`, pass the name of the folder, such as
+--- `"."`. The instance's other threads are blocked during the call. In a simulation, the call takes
+--- no time, but it still limits how much data a [power failure](../simulation.md#files) can lose.
 ---
 --- ```lua
 --- local name = os.tmpname()
@@ -255,8 +255,8 @@ events = nil
 --- closed.
 ---
 --- Since: 0.2
----@param file (file*|string)? an open file, or the name of a file or folder; defaults to the
---- default output file
+---@param file (file*|string)? an open file, or the name of a file or folder; if omitted, the
+--- default output file is used
 ---@return true? ok nil on failure
 ---@return string? reason
 ---@return integer? code

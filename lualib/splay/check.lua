@@ -1,6 +1,6 @@
 --- Checks properties while a program runs. The first violation stops the run with exit status 1. A
---- job started with `splay submit` keeps running instead, and the instance counts as failed when it
---- finishes. Each call adds a new check, even if you reuse a name.
+--- job started with `splay submit` keeps running instead, and the instance is marked as failed when
+--- it finishes. Each call adds a new check, even if you reuse a name.
 ---
 --- At the end of the run, SPLAY reports one of four outcomes for each check: held, violated, never
 --- exercised, or not supported by this engine. `always`, `eventually`, `reachable`,
@@ -138,11 +138,11 @@ function M.always(name, condition)
 end
 
 --- Requires a condition to become true at least once before a deadline. The condition is evaluated
---- whenever the instance becomes idle, up to 50 ms after the deadline.
+--- whenever the instance becomes idle, until 50 ms after the deadline.
 ---
 --- The check is reported as never exercised if the run finishes before any condition with this name
 --- has become true, if an instance exits on its own without ever satisfying its condition, or if a
---- node uses up the allowed time across several restarts.
+--- node's total waiting time across several restarts exceeds the time limit.
 ---
 --- ```lua
 --- local joined = false
@@ -261,17 +261,17 @@ end
 
 --- Checks a global invariant against a consistent snapshot of all live instances. The condition is
 --- evaluated whenever an instance starts or stops, whenever an exposed state changes, and once per
---- second of virtual time. The function you pass to `check.expose` is called every time its
---- instance has run, so keep it cheap. This check only works in a simulation, because real machines
---- can't all be observed at the same instant.
+--- second of virtual time. The function you pass to `check.expose` is called after every step that
+--- its instance takes, so keep it cheap. This check only works in a simulation, because real
+--- machines can't all be observed at the same instant.
 ---
 --- The condition runs outside the nodes. It sees the simulation's true clock and survives a crash
---- of the instance that declared it, so it can keep its own records, such as the leader of each
---- term. Don't read those records elsewhere in the program: if several instances declare the same
---- condition, only one copy is evaluated, so the records stay empty in most instances.
+--- of the instance that declared it, so it can keep state between evaluations, such as the leader
+--- of each term. Don't read that state elsewhere in the program: if several instances declare the
+--- same condition, only one copy is evaluated, so most instances never see the state change.
 ---
 --- In two cases, a condition is instead tied to the instance that declared it and stops when that
---- instance does: if it reads a variable that the program modifies, or if it keeps no records and
+--- instance does: if it reads a variable that the program modifies, or if it keeps no state and
 --- reads values that differ between instances.
 ---
 --- ```lua
@@ -311,15 +311,16 @@ end
 ---
 --- To check any other goal, such as a correct ring, pass a condition over the nodes, as you would
 --- to `check.global`. Under `splay hunt --permanent`, the condition's first argument contains the
---- nodes in the core, and its second contains the live nodes outside the core. Executing the same
---- call again replaces its condition with the new closure, whereas passing a different condition
---- adds another check.
+--- core (the nodes that stay up and can reach each other), and its second contains the live nodes
+--- outside the core. If the same call runs again, the new closure replaces its previous
+--- condition, whereas passing a different condition adds another check.
 ---
 --- The time limit runs from the most recent call with this name on any instance, so call the
 --- function at startup and again on every update. A hunt also restarts the timer after every fault,
---- join or leave, unless you supply your own `--faults`. So does `splay sim --excuse-deadlines`.
---- The check is reported as never exercised if the run finishes before the time is up, or if fewer
---- than two nodes are left to compare. It only works in a simulation.
+--- join or leave, unless you supply your own `--faults`. `splay sim --excuse-deadlines` restarts
+--- the timer after those events too. The check is reported as never exercised if the run finishes
+--- before the time is up, or if fewer than two nodes are left to compare. It only works in a
+--- simulation.
 ---
 --- ```lua
 --- local items, successor = {}, 1

@@ -1,4 +1,4 @@
---- Parses an application's parameters, and injects instance crashes.
+--- Parses an application's parameters and crashes instances at random to test fault tolerance.
 ---
 --- ```lua
 --- local cli = require "splay.cli"
@@ -70,14 +70,15 @@ local function is_of_layer(name, defaults)
   return protocol and require("splay.layer_core").is_protocol(protocol)
 end
 
---- Parses an application's parameters. Each parameter keeps its default unless an argument
+--- Parses an application's parameters. Each parameter keeps its default value unless an argument
 --- overrides it. The job's arguments (`job.args`, either an array or a single line of text) are
 --- applied first, so the command line takes precedence.
 ---
 --- Arguments have the form `name=value`, and the value is converted to the type of the default. For
---- a boolean, the name on its own means true. Leading numbers are skipped, because they give the
---- position and the total number of instances when you start an instance by hand. Arguments such as
---- `cyclon.c=20` are left for the corresponding [layer](../layers.md) to read.
+--- a boolean, the name on its own means true. Leading numbers are skipped, because an instance that
+--- you start manually receives its position and the total number of instances as its first
+--- arguments. Arguments such as `cyclon.c=20` are left for the corresponding [layer](../layers.md)
+--- to read.
 ---
 --- ```lua
 --- cli.parameters({ period = 1, stay = false }, { "3", "50", "period=2" })
@@ -86,8 +87,8 @@ end
 ---   --> error unknown parameter `perriod`; did you mean `period`? there are: period (1)
 --- ```
 ---
---- Errors: raises an error naming the argument if it has no default, or if its value has the wrong
---- type.
+--- Errors: raises an error if an argument isn't listed in `defaults` or its value has the wrong
+--- type. The message names the argument.
 ---@param defaults table<string, number|string|boolean> the parameters and their default values
 ---@param list string[]? arguments to parse instead of `job.args` and the global `arg`
 ---@return table<string, any> parameters a new table

@@ -24,7 +24,7 @@ local M = {}
 ---
 --- `cpu.spend(0.0005)`
 ---
---- Errors: raises an error if the time is negative or longer than an hour.
+--- Errors: raises an error if the duration is negative or longer than an hour.
 ---@param seconds number how long the work takes; 0 returns immediately
 function M.spend(seconds) core.spend(seconds) end
 

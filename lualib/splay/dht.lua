@@ -37,7 +37,7 @@ local M = {}
 ---
 --- Errors: raises an error unless `bits` is a multiple of 4 from 4 to 160.
 ---@param what string|splay.Node the string or node to hash
----@param bits integer? a multiple of 4, at most 160, default 160
+---@param bits integer? identifier length in bits, a multiple of 4 up to 160; defaults to 160
 ---@return string id
 function M.hex_id(what, bits)
   bits = bits or 160
@@ -56,7 +56,7 @@ local hex_id = M.hex_id
 ---
 --- Errors: raises an error unless `bits` is an integer from 1 to 52.
 ---@param what string|splay.Node the string or node to hash
----@param bits integer? from 1 to 52, default 40
+---@param bits integer? identifier length in bits, from 1 to 52; defaults to 40
 ---@return number id
 function M.id(what, bits)
   bits = bits or 40
@@ -70,7 +70,7 @@ end
 --- Returns a random identifier.
 ---
 --- `dht.random_id(16)  --> e.g. "07c3"`
----@param bits integer? a multiple of 4, default 160
+---@param bits integer? identifier length in bits, a multiple of 4; defaults to 160
 ---@return string id
 function M.random_id(bits)
   local digits, random = {}, base.globals().math.random
@@ -244,7 +244,7 @@ end
 ---
 --- Since: 0.2
 ---@generic T: string|number|splay.Node
----@param names T[] distinct names
+---@param names T[] the names to place on the ring, which must be distinct
 ---@param points integer number of points on the ring for each name
 ---@return fun(key: string, count: integer?): T[] successors returns up to `count` names, or all of
 --- them by default
@@ -268,7 +268,8 @@ local plain_xor, plain_ring_distance = M.xor, M.ring_distance
 ---@param nodes T[]
 ---@param id splay.dht.id
 ---@param count integer? maximum number of nodes to return; defaults to all of them
----@param metric nil|fun(a: splay.dht.id, b: splay.dht.id): splay.dht.id default `dht.xor`
+---@param metric nil|fun(a: splay.dht.id, b: splay.dht.id): splay.dht.id the distance function;
+--- defaults to `dht.xor`
 ---@return T[]
 function M.closest(nodes, id, count, metric)
   metric = metric or plain_xor

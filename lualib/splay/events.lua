@@ -1,6 +1,6 @@
 --- Runs threads and provides events, timers and locks. A thread is a coroutine managed by the
---- scheduler, and is identified by a string name. All times are in seconds. `events.lock`,
---- `events.semaphore` and `events.synchronize` are implemented in `splay.locks`.
+--- scheduler and identified by its name, which is a string. All times are in seconds.
+--- `events.lock`, `events.semaphore` and `events.synchronize` are implemented in `splay.locks`.
 ---
 --- Since: 0.1
 
@@ -39,7 +39,7 @@ M.fire = fire
 --- thread.
 ---@async
 ---@param event any the event's name
----@param timeout? number seconds
+---@param timeout? number maximum time to wait, in seconds
 ---@return any ... the values passed to `fire`. If a timeout is given, returns true followed by
 --- those values, or false and "timeout"
 M.wait = wait
@@ -50,7 +50,7 @@ M.wait = wait
 ---
 --- Errors: raises an error if called outside a thread.
 ---@async
----@param seconds? number if nil or negative, the call is equivalent to `yield`
+---@param seconds? number how long to sleep; if nil or negative, the call is equivalent to `yield`
 ---@return true
 M.sleep = core.sleep
 

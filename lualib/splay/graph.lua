@@ -53,10 +53,10 @@ function Graph:degrees() return core.degrees(self.packed) end
 ---@return number
 function Graph:clustering() return core.clustering(self.packed) end
 
---- Returns the mean shortest path length in hops, over all pairs of connected nodes. Above 100,000
---- nodes, only paths from 1,024 evenly spaced source nodes are measured, so the mean is an estimate
---- and the diameter is a lower bound. Above 10,000 nodes, other threads may run during the
---- computation.
+--- Returns the mean shortest path length in hops, over all pairs of connected nodes. In graphs with
+--- more than 100,000 nodes, only paths from 1,024 evenly spaced source nodes are measured, so the
+--- mean is an estimate and the diameter is a lower bound. With more than 10,000 nodes, other
+--- threads may run during the computation.
 ---
 --- `graph.new({ { 2 }, { 3 }, {} }):path_length()  --> 4 / 3, 2`
 ---@return number mean NaN if no two nodes are connected
@@ -107,12 +107,12 @@ local function among_live(found)
 end
 
 --- Measures the overlay formed by a simulation's live instances and records the results with
---- `splay.measure`. The samples are each node's `indegree`, `deviation` (the standard deviation of
---- the in-degrees), `clustering`, `path`, `diameter`, and `outside`, which is the fraction of nodes
---- outside the largest connected component. For each percentage in `removed`, one `outside` sample
---- is taken after removing that share of the nodes at random. The sample's key is the percentage,
---- so plot it with `x = "key"`. Links can be positions in the job, or use any format that
---- `view.links` accepts.
+--- `splay.measure`. It records one `indegree` sample per node, and these measures for the whole
+--- graph: `deviation` (the standard deviation of the in-degrees), `clustering`, `path`, `diameter`,
+--- and `outside`, which is the fraction of nodes outside the largest connected component. For each
+--- percentage in `removed`, one `outside` sample is taken after removing that share of the nodes at
+--- random. The sample's key is the percentage, so plot it with `x = "key"`. Links can be positions
+--- in the job, or use any format that `view.links` accepts.
 ---
 --- `view = { links = function() return {} end }`
 --- `graph.record()  --> true`
@@ -120,8 +120,8 @@ end
 --- Errors: `nil, "only in a simulation"` on other engines. If the call fails in an instance or
 --- returns an invalid link, the reason identifies that instance.
 ---@async
----@param links string|any[]|nil the call that returns an instance's links; default "view.links"
----@param removed number[]? percentages of the nodes to remove; default `{ 0 }`
+---@param links string|any[]|nil the call that returns an instance's links; defaults to "view.links"
+---@param removed number[]? percentages of the nodes to remove; defaults to `{ 0 }`
 ---@return true? ok
 ---@return string? reason
 function M.record(links, removed)

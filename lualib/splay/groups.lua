@@ -87,7 +87,7 @@ function M.positions(name)
   return core.positions(definition(), node_count(), name)
 end
 
---- Returns a group's nodes as tables with `ip` and `port` fields, including any that are down.
+--- Returns a group's nodes as tables with `ip` and `port` fields. Nodes that are down are included.
 ---
 --- `groups.nodes("replicas")  --> {}`
 ---

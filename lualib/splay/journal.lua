@@ -141,7 +141,7 @@ end
 ---
 --- Corruption, or a crash during `append`, can leave bytes that don't form a complete record. These
 --- bytes are moved to the end of the file `NAME.damaged`, and are reported both in a logged warning
---- and in the third result. All other records are kept.
+--- and in the third return value. All other records are kept.
 ---
 --- `local log, records, damage = journal.open("empty")`
 --- `records  --> {}`

@@ -82,12 +82,12 @@ end
 ---@field suspects fun(period: number, recovered: function): function works like `suspects.watch`,
 --- until the layer stops
 ---@field find_member fun(call: string|table): splay.Node? sends the call to eight random members,
---- and returns one that responds with true within a second. It doesn't ask any nodes during the
---- job's first second
+--- and returns one that responds with true within a second. During the job's first second, it
+--- returns nil without contacting any nodes
 ---@field find_contact fun(call: string|table): splay.messages.Node? finds a member to join through,
 --- and returns the first one that responds to the call with true. It returns nil if this node
---- should start the overlay itself. Older members give up sooner, so usually only one node starts
---- an overlay
+--- should start the overlay itself. Older members stop searching sooner, so usually only one node
+--- starts an overlay
 
 --- A running copy of a protocol. It's an ordinary table, and the protocol adds its public functions
 --- to it.
@@ -105,8 +105,8 @@ end
 --- like `messages.broadcast`
 ---@field is_ready boolean
 ---@field is_stopped boolean
----@field view table? set by the protocol to describe its part of overlay plots, in the same format
---- as the global `view`
+---@field view table? set by the protocol to describe how the layer appears in overlay plots, in the
+--- same format as the global `view`
 ---@field [any] any
 local Layer = {}
 
@@ -244,9 +244,9 @@ function Layer:members() return require("splay.layer_members").list(self._member
 function Layer:is_member(node) return require("splay.layer_members").has(self._members, node) end
 
 --- Returns the number of live members and this node's rank among them. The oldest member has rank
---- 1. Use this function instead of `job.total`, which under churn counts every node that ever
---- joins. As in a node list, a node that crashed because of an injected fault still counts as live.
---- Members behind NAT rank after all the others.
+--- 1. Use this function instead of `job.total`, which counts every node that ever joins when the
+--- job has churn. As in a node list, a node that crashed because of an injected fault still counts
+--- as live. Members behind NAT rank after all the others.
 ---
 --- `flood:population() >= 1  --> true`
 ---
@@ -257,8 +257,8 @@ function Layer:is_member(node) return require("splay.layer_members").has(self._m
 ---@return integer public the number of live members that aren't behind NAT
 function Layer:population() return require("splay.layer_members").population(self) end
 
---- Returns random live members other than this node, regardless of what its node list contains.
---- Like a real system's bootstrap list, the result never includes a node behind NAT.
+--- Returns a random sample of the other live members, whether or not they are in the local node
+--- list. Like a real system's bootstrap list, the result never includes a node behind NAT.
 ---
 --- `#flood:contacts(2) <= 2  --> true`
 ---
@@ -302,8 +302,8 @@ function Layer:warn(text) core.warn(self.name .. ": " .. text) end
 ---
 --- Since: 0.5
 ---@param is_late any truthy if the reply was late
----@param session table? a table in which to keep a separate count, for when several requests can be
---- outstanding at once
+---@param session table? a table that holds a separate count of late replies; use it when several
+--- requests can be outstanding at once
 function Layer:note_reply(is_late, session)
   local holder = session or self
   if not (is_late or holder._late) then return end
@@ -334,8 +334,8 @@ function Layer:wait_ready(timeout)
   return false, self.is_stopped and "stopped" or "timeout"
 end
 
---- Adds a function to one of a running layer's callbacks. It runs after any functions that are
---- already registered.
+--- Registers an additional handler for one of a running layer's callbacks. The new handler runs
+--- after any that are already registered.
 ---
 --- ```lua
 --- flood:watch("up", print)
@@ -458,7 +458,7 @@ end
 ---@param timeout number? the timeout, in seconds, for calls that don't specify one
 ---@param is_closed boolean? if true, the node doesn't answer calls until you call `open`, for
 --- example once it has joined
----@return splay.layer.Calls calls the same table every time
+---@return splay.layer.Calls calls the interface; repeated calls return the same table
 function Layer:rpc(timeout, is_closed)
   self._rpc = self._rpc or require "splay.layer_calls"(self, getmetatable(self).plain, timeout)
   if not is_closed then self._rpc.open() end
@@ -559,8 +559,8 @@ local function configure(self, settings)
   end
 end
 
---- Changes the settings of a layer that hasn't started working yet. As with `layer.new`, the
---- program's arguments take precedence.
+--- Changes the settings of a layer whose protocol hasn't started running yet. As with `layer.new`,
+--- the program's arguments take precedence.
 ---
 --- ```lua
 --- flood:configure { over = "cyclon" }
@@ -601,7 +601,7 @@ end
 ---
 --- Every layer also accepts three standard settings. `members` is a group name, or an array of
 --- nodes or positions, and defaults to all nodes. `name` lets you run a second layer of the same
---- protocol. `plain` is for when the protocol is the main program: its message kinds then have no
+--- protocol. Set `plain` when the protocol is the main program: its message kinds then have no
 --- prefix, and its remote functions are globals, or fields of the global table named by `plain`.
 ---
 --- ```lua
@@ -609,8 +609,8 @@ end
 --- second.p.fanout  --> 4
 --- ```
 ---
---- Errors: raises an error if a setting has no default, if its type differs from the default's, or
---- if the name is already in use.
+--- Errors: raises an error if a setting isn't listed in `defaults`, if its type differs from the
+--- default's, or if the name is already in use.
 ---@param protocol string the name of the protocol's module
 ---@param settings table<string, any>? the table passed to the protocol's `start` function
 ---@param defaults table<string, any>? the protocol's parameters and their default values
@@ -649,7 +649,7 @@ end
 --- program and can run a demo.
 ---
 --- `layer.is_required("period=2")  --> false`
----@param name any the file's `...`
+---@param name any the value of `...` at the top level of the file
 ---@return boolean
 function M.is_required(name)
   local loaded = base.mode == "sandboxed" and base.globals().package.loaded or base.own().loaded

@@ -106,7 +106,7 @@ end
 --- "Too much data (max: N)".
 ---@async
 ---@param socket table
----@param number? integer number of blocks to receive, default 1
+---@param number? integer number of blocks to receive; defaults to 1
 ---@param max_length? integer maximum block size to accept, in bytes
 ---@return string[]|nil blocks
 ---@return string? err

@@ -25,8 +25,8 @@
 --- client. The request then no longer counts as pending, and produces no sample.
 ---
 --- A request that returns nothing, or just `nil`, counts as a success. Make sure to return both
---- results of a remote call, as in `return rpc.call(server, "get")`, because only the reason shows
---- that the call failed.
+--- results of a remote call, as in `return rpc.call(server, "get")`, because a failure can only be
+--- detected from the second result, the error message.
 ---
 --- In experiments and in a run's summary, `throughput` covers the whole service. It counts the
 --- successful requests per second across all instances, from the end of the first warm-up until the

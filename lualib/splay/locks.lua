@@ -41,7 +41,7 @@ end
 ---@field inside integer number of threads currently holding the lock
 ---@field max integer maximum number of threads that can hold the lock at the same time
 ---@field secure 1|2|false when to release the lock automatically: 1 if its holder dies with an
---- error, 2 if its holder terminates for any reason, false for never
+--- error, 2 if its holder terminates for any reason, or false to disable automatic release
 local Lock = {}
 Lock.__index = Lock
 
@@ -53,7 +53,7 @@ Lock.__index = Lock
 ---
 --- Errors: returns false if the timeout expires.
 ---@async
----@param timeout? number seconds
+---@param timeout? number maximum time to wait, in seconds
 ---@return boolean taken false if the timeout expired
 function Lock:lock(timeout)
   local limit
@@ -93,8 +93,9 @@ local ids = 0
 ---
 --- `local s = events.semaphore(2)`
 --- `s:lock(), s:lock(), s:lock(1)  --> true, true, false`
----@param max? integer default 1
----@param secure? 1|2|false see the lock's `secure` field; default 1
+---@param max? integer maximum number of concurrent holders; defaults to 1
+---@param secure? 1|2|false when to release the lock automatically (see the lock's `secure` field);
+--- defaults to 1
 ---@return splay.lock
 function M.semaphore(max, secure)
   ids = ids + 1
@@ -106,7 +107,8 @@ end
 ---
 --- `local l = events.lock()`
 --- `l:lock()  --> true`
----@param secure? 1|2|false see the lock's `secure` field; default 1
+---@param secure? 1|2|false when to release the lock automatically (see the lock's `secure` field);
+--- defaults to 1
 ---@return splay.lock
 function M.lock(secure)
   return M.semaphore(1, secure)
@@ -129,7 +131,7 @@ end
 --- `events.synchronize(function() n = n + 1 return n end, 2)  --> true, 1`
 ---
 --- To make several different functions mutually exclusive, pass the same operation name as the
---- third argument:
+--- third argument.
 ---
 --- `events.synchronize(function() return 5 end, nil, "account 7")  --> true, 5`
 ---
@@ -137,7 +139,7 @@ end
 --- function are propagated.
 ---@async
 ---@param f function
----@param timeout? number maximum time to wait for the other threads, in seconds
+---@param timeout? number maximum time to wait for other threads' calls to finish, in seconds
 ---@param what? any name of the operation, which can be any value; defaults to the function itself
 ---@return boolean ok true followed by the function's results, or false and "timeout"
 ---@return any ...

@@ -174,7 +174,7 @@ end
 ---
 --- `log.write("joined", 4)  --> prints E: joined`
 ---@param text any
----@param level integer? default 5
+---@param level integer? the message's level; defaults to 5
 ---@return boolean emitted false if the message was filtered out
 function M.write(text, level)
   return emit(tonumber(level) or 5, M, text)

@@ -26,7 +26,7 @@ local pairs = pairs
 ---@class splay.messages.Counts
 ---@field sent integer the number of messages sent
 ---@field received integer the number of messages that reached their handler
----@field bytes integer the total payload of the messages sent
+---@field bytes integer the total payload size of the messages sent, in bytes
 ---@field dropped integer the number of messages that couldn't be sent, or that arrived but didn't
 --- reach a handler
 
@@ -85,9 +85,10 @@ function M.every(period, f, delay) return core.every(period, f, delay, delay or 
 ---@return splay.messages.Node
 M.me = core.me
 
---- Returns the live nodes in this instance's node list, as a new array of node values. A "head"
---- list can include the instance itself. If you pass `count`, the function instead returns a random
---- sample of the other nodes in the list, without spending any time or memory on the rest.
+--- Returns the live nodes in this instance's node list, as a new array of node values. If
+--- `job.list_type` is "head", the list can include the instance itself. If you pass `count`, the
+--- function instead returns a random sample of the other nodes in the list, without the time and
+--- memory cost of building the whole list.
 ---
 --- `#messages.nodes()   --> 3`
 --- `#messages.nodes(5)  --> 2`

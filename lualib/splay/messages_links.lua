@@ -154,7 +154,7 @@ return function()
   ---@field offer fun(nodes: (splay.messages.Node|splay.Node)[], kind: string, ...: any): integer
   --- works like `broadcast`, and returns a ticket for `withdraw`
   ---@field withdraw fun(node: splay.messages.Node|splay.Node, ticket: integer): boolean removes a
-  --- message from the queue for a node, so that it counts as neither sent nor dropped. It returns
+  --- message from the send queue for `node`, so it counts as neither sent nor dropped. Returns
   --- false if the link has already begun to write the message
   ---@field close fun(node: splay.messages.Node|splay.Node) closes the link to a node once its
   --- queued messages have been sent. This doesn't count as a broken link

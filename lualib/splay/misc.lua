@@ -1,7 +1,7 @@
 --- Provides general-purpose helpers for tables, random selection, time and ring arithmetic. The
 --- helpers for numbers, strings, exceptions and calling functions by name live in
---- `splay.misc_more`. That part is loaded on first use, because most of the instances that share a
---- process never need it.
+--- `splay.misc_more`. That module is loaded on first use, because most instances in a process never
+--- need it.
 ---
 --- Since: 0.1
 local core, lists = require "splay.misc_core", require "splay.lists_core"
@@ -91,7 +91,7 @@ M.equals = M.equal
 ---
 --- `misc.split("a, b,,c", ", ")  --> {"a", "b", "c"}`
 ---@param s string
----@param sep string? defaults to a space
+---@param sep string? the separator characters; defaults to a space
 ---@return string[]
 function M.split(s, sep)
   if sep == "" then return { s } end
@@ -223,7 +223,7 @@ end
 --- `misc.gen_string(3)  --> "aaa"`
 --- `misc.gen_string(2, "xy")  --> "xyxy"`
 ---@param mult integer
----@param string string? default "a"
+---@param string string? the string to repeat; defaults to "a"
 ---@return string
 function M.gen_string(mult, string)
   if type(mult) == "string" and type(string) ~= "string" then mult, string = string, mult end
@@ -257,7 +257,7 @@ end
 ---
 --- `misc.merge({1, 2}, {3})  --> {1, 2, 3}`
 --- `misc.merge({a = 1}, {a = 2, b = 3})  --> {a = 1, b = 3}`
----@param ... table? nil is treated as an empty table
+---@param ... table? the tables to merge; nil is treated as an empty table
 ---@return table
 function M.merge(...)
   local joined = lists.join(...)

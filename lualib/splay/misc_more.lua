@@ -68,7 +68,7 @@ end
 ---
 --- `misc.to_string(258)  --> "\0\0\1\2"`
 ---@param int integer
----@param size integer? number of bytes, default 4
+---@param size integer? number of bytes; defaults to 4
 ---@return string
 function M.to_string(int, size)
   if not size or size == 4 then
@@ -101,8 +101,8 @@ end
 --- Errors: `nil, "reason"` if the input isn't a valid integer in base `b1`. Raises an error if
 --- either base is outside the range 2 to 36.
 ---@param input string|number digits in upper or lower case, with an optional leading "-"
----@param b1 integer? base of the input, from 2 to 36; default 10
----@param b2 integer? base of the result, from 2 to 36; default 16
+---@param b1 integer? base of the input, from 2 to 36; defaults to 10
+---@param b2 integer? base of the result, from 2 to 36; defaults to 16
 ---@return string? converted nil if the input isn't a valid integer in base `b1`
 ---@return string? reason
 function M.convert_base(input, b1, b2)
@@ -137,7 +137,7 @@ end
 ---
 --- Errors: `nil, "reason"` if `n` is not an integer.
 ---@param n string|number
----@param b integer? base of the result, default 16
+---@param b integer? base of the result; defaults to 16
 ---@return string? digits nil if `n` is not an integer
 ---@return string? reason
 function M.dec_to_base(n, b)
@@ -150,7 +150,7 @@ end
 ---
 --- Errors: `nil, "reason"` if `s` is not an integer in that base.
 ---@param s string|number
----@param b integer? base of the digits, default 16
+---@param b integer? base of the digits; defaults to 16
 ---@return number? value nil if `s` is not an integer in that base
 ---@return string? reason
 function M.base_to_dec(s, b)

@@ -172,7 +172,8 @@ end
 --- Errors: `nil, "reason"`, where the reason is "address already in use", "server still not
 --- stopped" or similar.
 ---@param port integer|string|table a port, or a node giving the address and port to bind to
----@param handler function|splay.net.Handlers can come before or after `port`
+---@param handler function|splay.net.Handlers the connection handler; `port` and `handler` can be
+--- given in either order
 ---@param max integer? maximum number of concurrent connections
 ---@param filter nil|fun(ip: string, port: integer): boolean return false to reject a connection,
 --- which is then closed immediately
@@ -290,7 +291,7 @@ end
 ---
 --- If there is no handler, the server instead fires the event `"udp:<listening port>"` with the
 --- table `{data, ip, port}`. The same values are available in the named fields `data`, `ip` and
---- `port`, so you can use the table as the sender's node.
+--- `port`, so the table also serves as a node that identifies the sender.
 ---
 --- ```lua
 --- local u = net.udp_helper(20204, function(data) print(data) end)
@@ -300,7 +301,8 @@ end
 ---
 --- Errors: `nil, "reason"` if the port cannot be bound.
 ---@param port integer|string|table a port or a node
----@param handler nil|fun(data: string, ip: string, port: integer) can come before or after `port`
+---@param handler nil|fun(data: string, ip: string, port: integer) the packet handler; `port` and
+--- `handler` can be given in either order
 ---@return {s: table, server: string}? helper the server's socket and thread, or nil if the port
 --- cannot be bound
 ---@return string? reason

@@ -95,7 +95,7 @@ end
 --- `nodes.in_job(2).port  --> 20002`
 ---
 --- Since: 0.4
----@param position integer from 1 to `job.total`
+---@param position integer the node's position, from 1 to `job.total`
 ---@return splay.Node?
 function M.in_job(position)
   core = core or require "splay.nodes_core"
@@ -103,7 +103,7 @@ function M.in_job(position)
 end
 
 --- Returns the number of live nodes, including any that aren't in this instance's node list. By
---- contrast, under churn `job.total` also counts nodes that have left or have yet to join.
+--- contrast, in a job with churn, `job.total` also counts nodes that have left or have yet to join.
 ---
 --- `nodes.population() >= 1  --> true`
 ---

@@ -14,8 +14,8 @@
 --- table if the server sent JSON or a string otherwise. A request that times out returns
 --- `{ status = 408 }`.
 ---
---- The client stores values as JSON, so `set("/k", "v")` stores `"v"`, including the quotes. A
---- value is decoded only when you call `get` on its key.
+--- The client stores values as JSON, so `set("/k", "v")` stores `"v"`, including the quotes. Only
+--- `get` decodes the stored JSON, and only for the key you requested.
 ---
 --- Since: 0.1
 local cjson = require "cjson"
@@ -34,7 +34,7 @@ local MOST_REDIRECTIONS = 5
 local FORM = "application/x-www-form-urlencoded"
 
 ---@class splay.etcd.Options
----@field host string? the server's URL; defaults to the job's store, `job.etcd`, or to
+---@field host string? the server's URL; defaults to the job's key-value store (`job.etcd`), or to
 --- `http://127.0.0.1:4001` outside a job
 ---@field peer string? the admin API's URL; defaults to `job.etcd` if `host` is also omitted, and
 --- otherwise to `http://127.0.0.1:7001` (port 7001 on the local machine)
@@ -52,7 +52,7 @@ local FORM = "application/x-www-form-urlencoded"
 ---@field body any
 ---@field failover string? the server that responded, if it wasn't the one originally addressed
 ---@field initFailoverURIs boolean? whether the client discovered the other servers
----@field err string? the error message if discovery failed
+---@field err string? the error message, if discovery failed
 
 --- ```lua
 --- etcd.serve(2379)

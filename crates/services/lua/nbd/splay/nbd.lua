@@ -67,8 +67,8 @@ local M = {}
 --- means 16. If unset, callbacks are serialized across the whole server, as in nbdkit
 ---@field exports table<string, splay.nbd.Plugin>? disks to serve instead of `plugin`, keyed by
 --- export name
----@field ip string? address to bind; defaults to all addresses
----@field tls splay.nbd.Tls? allows encrypted connections
+---@field ip string? address to bind to; defaults to all addresses
+---@field tls splay.nbd.Tls? TLS settings, which enable encrypted connections
 ---@field log nil|fun(text: string) called with each error message; by default, errors go to `l_o`
 
 --- The functions that read and write a disk's extents. Extents are numbered from 0, and offsets are
@@ -183,7 +183,7 @@ end
 --- socket in the sandbox), "no Unix sockets here" (in a simulation) or a certificate error. Raises
 --- an error if the plugin is missing `get_size` or `pread`.
 ---@param address integer|string|table a port, a Unix socket path (containing a `/`) or a node
----@param plugin splay.nbd.Plugin? nil if `settings.exports` contains the disks
+---@param plugin splay.nbd.Plugin? the disk to serve; pass nil if you use `settings.exports` instead
 ---@param settings splay.nbd.Settings?
 ---@return splay.nbd.Server? server nil if the server cannot start
 ---@return string? reason
@@ -237,15 +237,15 @@ end
 --- Errors: `nil, "reason"`, with the same messages as nbdkit.
 ---@async
 ---@param path string
----@param parameters nil|table<string, string>|string[] a map, or an ordered array of "key=value"
---- strings
+---@param parameters nil|table<string, string>|string[] the script's parameters, as a map or an
+--- ordered array of "key=value" strings
 ---@return splay.nbd.Plugin? plugin nil if the script fails
 ---@return string? reason
 function M.load(path, parameters)
   return require("splay.nbd_script").load(path, parameters)
 end
 
---- Loads a script from a string. Otherwise the same as `load`.
+--- Works like `load`, but reads the script from a string.
 ---
 --- ```lua
 --- local disk = nbd.loadstring([[
@@ -301,7 +301,7 @@ function M.striped(size, extent_size, keeper)
   return require("splay.nbd_striped").new(size, extent_size, keeper)
 end
 
---- Connects to any NBD server.
+--- Connects to an NBD server, which doesn't have to be a SPLAY server.
 ---
 --- ```lua
 --- local server = nbd.serve(20603, nbd.memory(8192))
@@ -316,8 +316,8 @@ end
 --- "unknown export".
 ---@async
 ---@param host string|table a host, a node or a Unix socket path
----@param port integer? omit if `host` is a node or a path
----@param name string? name of the export, default ""
+---@param port integer? the server's port; omit it if `host` is a node or a path
+---@param name string? name of the export; defaults to ""
 ---@return splay.nbd.Client? client nil if the connection fails
 ---@return string? reason
 function M.connect(host, port, name)

@@ -57,7 +57,7 @@ function Registry:join(name, value)
 end
 
 --- Checks whether this member is still visible to other clients, based on the local clock and the
---- entry's TTL. It returns an index that changes only when the member rejoins or calls `join`.
+--- entry's TTL. If so, returns an index that changes only when the member rejoins or calls `join`.
 --- You can use the index as a lease on work that other members take over when this one disappears.
 ---
 --- `registry:here()  --> nil`
