@@ -4,8 +4,9 @@
 ---
 --- * A source returns the next chunk each time it's called. It returns nil at the end of the
 ---   stream, or `nil, "reason"` on error.
---- * A sink is called with each chunk, and then with nil at the end of the stream, plus the reason
----   if there was an error. It returns 1, or `nil, "reason"` if it can't accept any more data.
+--- * A sink is called with each chunk, and then with nil at the end of the stream. If there was an
+---   error, the reason is passed as a second argument. The sink returns 1, or `nil, "reason"` if it
+---   can't accept any more data.
 --- * A filter transforms chunks, returning `""` when it needs more input. Calling it with `""`
 ---   fetches any output that it has buffered. Calling it with nil signals the end of the input: it
 ---   then returns its remaining output, and finally nil.

@@ -3,7 +3,7 @@
 ---
 --- The module also exposes the native low-level filters `b64`, `unb64`, `qp`, `unqp`, `wrp`,
 --- `qpwrp`, `eol` and `dot`. A low-level filter takes whatever was left over from the previous
---- call, plus a new chunk. It returns its output and the leftover to pass to the next call.
+--- call, plus a new chunk. It returns its output and the remainder to pass to the next call.
 --- Omitting the chunk marks the end of the input, so `mime.b64(s)` encodes a whole string.
 ---
 --- `mime.b64("hello")      --> "aGVsbG8="`
@@ -146,7 +146,7 @@ end
 ---
 --- `mime.encode("base64")("hello!")  --> "aGVsbG8h"`
 ---
---- Errors: raises "unknown key (NAME)" if the name isn't recognised.
+--- Errors: raises "unknown key (NAME)" if the name isn't recognized.
 ---@param name "base64"|"quoted-printable"
 ---@param mode "text"|"binary"|nil
 ---@return ltn12.Filter
@@ -156,7 +156,7 @@ M.encode = choose(encodet)
 ---
 --- `mime.decode("base64")("aGVsbG8h")  --> "hello!"`
 ---
---- Errors: raises "unknown key (NAME)" if the name isn't recognised.
+--- Errors: raises "unknown key (NAME)" if the name isn't recognized.
 ---@param name "base64"|"quoted-printable"
 ---@return ltn12.Filter
 M.decode = choose(decodet)
@@ -165,7 +165,7 @@ M.decode = choose(decodet)
 ---
 --- `mime.wrap("text", 3)("abcdef")  --> "abc\r\ndef"`
 ---
---- Errors: raises "unknown key (NAME)" if the name isn't recognised.
+--- Errors: raises "unknown key (NAME)" if the name isn't recognized.
 ---@param name string? the kind of data (default "text")
 ---@param length integer? characters per line (default 76)
 ---@return ltn12.Filter

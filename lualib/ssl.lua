@@ -23,15 +23,15 @@ local M = { _VERSION = "1.3.2" }
 ---@field verify string|string[]|nil "peer" or "none". The default is "peer" for a client and "none"
 --- for a server. With "peer", a server verifies a client's certificate only if the client presents
 --- one. Use `{ "peer", "fail_if_no_peer_cert" }` to reject clients that don't
----@field cafile string? a PEM file of trusted certificates, either certificate authorities or the
---- peer's own (default: the standard public root CAs). A certificate marked `CA:FALSE` vouches
+---@field cafile string? a PEM file of trusted certificates, either CA certificates or the peer's
+--- own certificate (default: the standard public root CAs). A certificate marked `CA:FALSE` vouches
 --- only for itself
 ---@field certificate string? a PEM file containing this side's certificate and its chain
 ---@field key string? a PEM file containing this side's unencrypted private key
 ---@field ca string? the trusted certificates as a string, instead of `cafile`
 ---@field certificate_pem string? this side's certificate as a string, instead of `certificate`
 ---@field key_pem string? the private key as a string, instead of `key`
----@field alpn string|string[]|nil the application protocols to negotiate, most preferred first
+---@field alpn string|string[]|nil the application protocols to negotiate, in order of preference
 ---@field server_name string? the server name to use if the program doesn't call `sni`
 
 ---@class ssl.Context

@@ -1,8 +1,8 @@
 ---@meta
 
 --- A list of entries in which each node appears at most once. `#view` is the number of entries. A
---- view received in a message is a copy with no free slots, just like a sample. Use `copy` to get
---- one with a larger capacity.
+--- view received in a message is a copy with no free slots, like one returned by `sample`. Use
+--- `copy` to get one with a larger capacity.
 ---
 --- ```lua
 --- local node = require("splay.messages").node
@@ -80,8 +80,8 @@ function View:oldest() end
 function View:grow_older() end
 
 --- Returns a new view containing up to `count` random entries, with no free slots. If `first` is
---- given, it is prepended as an extra entry with age 0. Gossip protocols use this to include the
---- sender's own node.
+--- given, it is prepended as an extra entry with age 0. Gossip protocols use this to add the sender
+--- itself to the sample.
 ---
 --- `#view:sample(1, c)  --> 2`
 ---@param count integer

@@ -164,8 +164,8 @@ local function listen(self, address, port)
   return address, port, family
 end
 
---- Enters active mode, telling the server where to open the data connection (IPv4 only). If you
---- omit the address, the client listens on a local address itself.
+--- Enters active mode, telling the server which address to connect to for data transfers (IPv4
+--- only). If you omit the address, the client listens on a local address itself.
 ---
 --- `f:port()  --> 1`
 ---
@@ -182,8 +182,8 @@ function Connection:port(address, port)
   return 1
 end
 
---- Enters extended active mode, telling the server where to open the data connection (IPv4 or
---- IPv6).
+--- Enters extended active mode, telling the server which address to connect to for data transfers
+--- (IPv4 or IPv6).
 ---
 --- `f:eprt()  --> 1`
 ---
@@ -369,7 +369,7 @@ end
 ---@field user string?
 ---@field password string?
 ---@field path string? the file's path
----@field argument string? the command's argument, if it isn't `path`
+---@field argument string? the command's argument; defaults to `path`
 ---@field command string? the command to send instead of "retr" or "stor"
 ---@field type string? "a" for text (ASCII), or "i" for binary
 ---@field source ltn12.Source? supplies the data that `put` uploads

@@ -1,4 +1,4 @@
---- Provides the canonical capitalisation of header names, like the LuaSocket module of the same
+--- Provides the canonical capitalization of header names, like the LuaSocket module of the same
 --- name.
 ---
 --- Since: 0.1

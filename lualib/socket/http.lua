@@ -289,7 +289,7 @@ end
 ---@param request string|socket.http.Request
 ---@param body string? the body to POST, if `request` is a URL
 ---@return string|integer|nil body the response body, or 1 if `request` is a table; nil on error
----@return integer|string code the status code, or the reason for an error
+---@return integer|string code the status code, or the error message on failure
 ---@return table<string, string>? headers the response headers, indexed by lowercase name
 ---@return string? status the response's status line
 M.request = socket.protect(function(request, body)

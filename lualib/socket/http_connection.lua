@@ -95,7 +95,7 @@ end
 --- Errors: raises an error on failure. Use `socket.protect` to get `nil, "reason"` instead.
 ---@async
 ---@return integer? code nil if the response has no status line (HTTP/0.9)
----@return string status the status line, or the first bytes of the response if there is none
+---@return string status the status line or, if there isn't one, the first bytes of the response
 function Connection:receivestatusline()
   local status, reason, partial = self.c:receive(5)
   if not status then

@@ -68,7 +68,7 @@ end
 --- to accept: a pattern, an array of patterns, or a function that is called with the code and the
 --- reply
 ---@return any code the reply code as a number, or nil if the check fails
----@return any reply the reply, or the reason for an error
+---@return any reply the reply, or the error message on failure
 function Connection:check(ok)
   local code, reply = receive_reply(self.c)
   if not code then return nil, reply end

@@ -13,7 +13,7 @@ local M = {}
 
 --- Makes the same call in every live instance and returns the results, indexed by position. The
 --- call takes the same form as in `rpc.call`: either the name of a global variable or function, or
---- an array containing the name followed by the arguments. The function must not wait.
+--- an array containing the name followed by the arguments. The function being called must not wait.
 ---
 --- ```lua
 --- function double(x) return 2 * x end

@@ -18,7 +18,8 @@ local WIDTH = 64
 ---@param list any[]
 ---@param f fun(element: any, index: integer): any
 ---@param width integer? the maximum number of concurrent threads; defaults to 64
----@return table results each call's first result, which may be nil, at its element's index
+---@return table results each call's first result (possibly nil), at the same index as the
+--- corresponding element of `list`
 function M.each(list, f, width)
   local results, taken, running = {}, 0, math.min(width or WIDTH, #list)
   local failed
@@ -65,8 +66,8 @@ end
 ---@param nodes splay.Node[]
 ---@param call string|table the call to make, as for `rpc.call`
 ---@param timeout number? how long to wait for each node, in seconds; defaults to 3
----@return table answers each node's first result at that node's index, or nil if the node didn't
---- respond
+---@return table answers the first result from each node, at the same index as in `nodes`; the entry
+--- is nil if the node didn't respond
 ---@return integer count the number of nodes that responded
 function M.ask(rpc, nodes, call, timeout)
   local count = 0

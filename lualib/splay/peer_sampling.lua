@@ -1,12 +1,12 @@
 --- Provides a peer sampling service, in which each instance keeps a small, periodically refreshed
 --- list of random peers.
 ---
---- The service implements M. Jelasity et al., "Gossip-based Peer Sampling", ACM Transactions on
---- Computer Systems 25(3), 2007. It follows the framework in figure 1, including the parameters for
---- peer selection, view propagation, healing (H) and swapping (S). It omits the queue of peers that
---- the paper uses to avoid repeated samples. The paper also picks a live partner and relies on H to
---- remove dead entries, whereas this service drops an unresponsive partner immediately. It
---- therefore forgets dead nodes faster, even with H = 0.
+--- The service implements the protocol described in M. Jelasity et al., "Gossip-based Peer
+--- Sampling", ACM Transactions on Computer Systems 25(3), 2007. It follows the framework in figure
+--- 1, including the parameters for peer selection, view propagation, healing (H) and swapping (S).
+--- It omits the queue of peers that the paper uses to avoid repeated samples. The paper also picks
+--- a live partner and relies on H to remove dead entries, whereas this service drops an
+--- unresponsive partner immediately. It therefore forgets dead nodes faster, even with H = 0.
 ---
 --- By default, nodes exchange [one-way messages](../messages.md), and the program doesn't need to
 --- define a global function. If you set `rpc`, each exchange is a remote call instead:
@@ -195,7 +195,7 @@ function Sampling:stop() require("splay.events").kill(self.ticker) end
 --- Performs one exchange, as the paper's active thread does. A partner that doesn't respond is
 --- removed from the view. Without `rpc`, the push is sent up to three times within `timeout`. If
 --- `pull` is also false, pushes get no reply, so an unresponsive partner is detected only by the
---- ping that `rejoin` adds.
+--- extra ping that is sent when `rejoin` is enabled.
 ---
 --- `sampling:exchange() -- nobody answers: the node is forgotten`
 --- `#sampling.view  --> 1`

@@ -148,7 +148,7 @@ local function are_faults_over() return (core.judge_after() or 0) == 0 end
 --- description or the reason why it doesn't. The optional third result is an array of the nodes to
 --- shut down, if they differ from the job's node list. If the property doesn't hold, the third
 --- result can instead be "unfinished", meaning that it's too early to tell
----@field limit number? the time limit for the property to hold, in seconds; defaults to 60, plus
+---@field limit number? how long to wait for the property to hold, in seconds; defaults to 60, plus
 --- 0.1 per instance
 ---@field every number? the minimum time between attempts, in seconds; defaults to 1
 ---@field stay boolean? if true, all instances keep running after the verdict
@@ -204,18 +204,18 @@ function M.announce() core.awaits_verdict() end
 --- and exits, with status 0 if the property holds and 1 if it doesn't.
 ---
 --- If it's still too early to tell when the limit expires, the verdict is `WHAT unfinished: reason`
---- and the exit status is 1. The verdict counts as a check, like those in `splay.check`: unless it
---- is correct, the command exits with status 1, even if `stay` is set. A run that finishes before
---- reaching a verdict reports the verdict as missing.
+--- and the exit status is 1. The verdict counts as a check, like those in `splay.check`: unless the
+--- verdict is `correct`, the command exits with status 1, even if `stay` is set. A run that
+--- finishes before reaching a verdict reports the verdict as missing.
 ---
---- On every other instance, the function waits to be shut down by the first. An instance that is
---- still waiting 30 s or more after the limit exits with status 1, unless the first instance is
---- still judging. With `stay`, the function returns at that point instead.
+--- All other instances wait in this function until the first instance shuts them down. An instance
+--- that is still waiting 30 s or more after the limit exits with status 1, unless the first
+--- instance is still judging. With `stay`, the function returns at that point instead.
 ---
---- `splay hunt` treats a missing verdict, or any verdict other than correct, as a violation. Only
+--- `splay hunt` treats a missing verdict, or any verdict other than `correct`, as a violation. Only
 --- attempts that start after the last fault count, so a property that held earlier is tested again.
---- The time limit doesn't start until TCP has had time to retransmit, and an unfinished property
---- gets an extra 600 s.
+--- The time limit doesn't start until TCP has had time to retransmit, and is extended by 600 s if
+--- the property reports "unfinished".
 ---
 --- ```lua
 --- local function closed() return true, "all there" end

@@ -39,8 +39,8 @@ local M = {}
 ---@field hashes string[]? hashes of the existing files, for a host that lists the folder itself; if
 --- this is set, no index file is kept
 ---@field sent nil|fun(name: string): string?, string? looks up an input file that was given to the
---- program. Returns its canonical name and real path or, if there is no match, nil and the name of
---- an input file with the same base name
+--- program. Returns its canonical name and real path. If there is no match, returns nil and the
+--- name of an input file with the same base name
 ---@field stores nil|fun(files: integer, bytes: integer, fds: integer): integer, integer, integer
 --- takes the current file usage and returns the object store usage, since both count towards the
 --- same limits. If it returns true as a fourth value, writes that need more space are rejected
@@ -306,7 +306,7 @@ function M.init(new_settings)
 end
 
 --- Opens a file. The name can contain any characters. If the program has no file of its own by that
---- name, it reads the one that was sent with the job, and any changes are made to a copy.
+--- name, the file submitted with the job is opened instead, and any changes are made to a copy.
 ---
 --- `io.open("a/b", "w"):close()  --> true`
 --- `io.open("missing")           --> nil, "Error opening file missing"`
@@ -619,8 +619,8 @@ function M.write(...) return of_default("write", M.output(), ...) end
 ---@return boolean? ok
 ---@return string? reason
 function M.flush() return of_default("flush", M.output()) end
---- Makes a file durable, like `File:sync`. If you pass a file name, the name itself is made durable
---- too, so call this after `io.rename`. After `io.remove`, call it with `"."`.
+--- Makes a file durable, like `File:sync`. If you pass a file name, its directory entry is made
+--- durable too, so call this after `io.rename`. After `io.remove`, call it with `"."`.
 ---
 --- ```lua
 --- io.open("new", "w"):close()

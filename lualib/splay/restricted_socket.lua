@@ -24,8 +24,8 @@ local M = {}
 ---@field udp_options boolean? ignored; accepted for compatibility with older programs
 ---@field udp_drop_ratio number? fraction of outgoing datagrams to drop, from 0 to 1
 
---- Sets the limits, which can only be done once. From then on, any operation that they forbid fails
---- with `nil, "restricted"`.
+--- Sets the limits. This can only be done once. From then on, any operation that would violate a
+--- limit fails with `nil, "restricted"`.
 ---
 --- `restricted_socket.init({ max_sockets = 10 })  --> false, "init() already called"`
 ---

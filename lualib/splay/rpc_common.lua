@@ -60,7 +60,7 @@ return function(mode, settings)
   ---@overload fun(ip: string, port: integer, call: any, timeout?: number): boolean, any
   ---@param node splay.Node|string a node, or an address followed by a port
   ---@param call string|any[] a name, or an array containing the name followed by the arguments
-  ---@param timeout number? seconds; defaults to `settings.default_timeout`
+  ---@param timeout number? timeout in seconds; defaults to `settings.default_timeout`
   ---@return boolean ok whether the call succeeded
   ---@return any[]|string results an array of results, or the reason for the failure
   M.acall = core.acall
@@ -83,7 +83,7 @@ return function(mode, settings)
   ---@overload fun(ip: string, port: integer, call: string|any[], timeout?: number): any
   ---@param node splay.Node|string a node, or an address followed by a port
   ---@param call string|any[] a name, or an array containing the name followed by the arguments
-  ---@param timeout number? seconds; defaults to `settings.default_timeout`
+  ---@param timeout number? timeout in seconds; defaults to `settings.default_timeout`
   ---@return any ... the function's results, or nil and the reason for the failure
   M.call = core.call
 
@@ -100,7 +100,7 @@ return function(mode, settings)
   ---@async
   ---@overload fun(ip: string, port: integer, timeout?: number): number?, string?
   ---@param node splay.Node|string a node, or an address followed by a port
-  ---@param timeout number? seconds; defaults to `settings.default_timeout`
+  ---@param timeout number? timeout in seconds; defaults to `settings.default_timeout`
   ---@return number? seconds nil if the node doesn't respond
   ---@return string? reason
   M.ping = ping
@@ -143,7 +143,7 @@ return function(mode, settings)
   ---@overload fun(ip: string, port: integer, call: string|any[], timeout?: number): any
   ---@param node splay.Node|string a node, or an address followed by a port
   ---@param call string|any[] a name, or an array containing the name followed by the arguments
-  ---@param timeout number? seconds; defaults to `settings.default_timeout`
+  ---@param timeout number? timeout in seconds; defaults to `settings.default_timeout`
   ---@return any ... the function's results
   function M.ecall(...)
     return results(2, try(...))

@@ -13,17 +13,19 @@
 --- and the node's position, so anyone can compute them.
 ---
 --- On real sockets, a value is encoded as in `splay.messages` and signed with Ed25519. A simulation
---- substitutes a keyed hash of the same size, 64 bytes, and charges the time that Ed25519 would
---- take. Either way, no function lets a node sign on behalf of another.
+--- substitutes a keyed hash of the same size, 64 bytes, and charges the instance for the time that
+--- Ed25519 would take. Either way, no function lets a node sign on behalf of another.
 ---
---- Neither `sign` nor `verify` yields to other threads, so a handler can test its state, verify a
+--- Neither `sign` nor `verify` yields to other threads, so a handler can check its state, verify a
 --- signature and update the state atomically. Each call just advances the instance's clock. Any
---- messages, output and samples that follow are held back until the processor has finished the
---- work, and are lost if the instance crashes first. Changes to files take effect immediately.
+--- subsequent messages, output and measurement samples are held back until the processor has
+--- finished the work, and are lost if the instance crashes first. Changes to files take effect
+--- immediately.
 ---
---- Until the thread next waits, the clock assumes that the processor stays at its current speed.
---- SPLAY warns you if a `slow` or `pause` fault starts or ends with more than 10 ms of this work
---- outstanding. To avoid that, call `events.yield` from time to time during long batches.
+--- Until the thread next waits, the clock is advanced on the assumption that the processor's
+--- speed doesn't change. SPLAY warns you if a `slow` or `pause` fault starts or ends with more than
+--- 10 ms of this work outstanding. To avoid that, call `events.yield` from time to time during long
+--- batches.
 ---
 --- Since: 0.3
 local core, cpu = require "splay.signatures_core", require "splay.cpu"

@@ -83,8 +83,8 @@ M.udp4 = core.udp4
 ---@return string? reason
 M.udp6 = core.udp6
 
---- Waits until at least one socket is ready for reading or writing. Each socket in the returned
---- arrays is also a key of its array, so you can look it up directly.
+--- Waits until at least one socket is ready for reading or writing. The returned arrays are also
+--- keyed by socket, so you can check directly whether a particular socket is ready.
 ---
 --- ```lua
 --- local u = socket.udp()

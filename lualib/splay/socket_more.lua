@@ -31,8 +31,8 @@ function M.newtry(finalizer)
   end
 end
 
---- Returns its arguments, or raises the second as an error if the first is nil or false. Use it
---- inside a function wrapped by `socket.protect`.
+--- Returns its arguments unless the first is nil or false, in which case it raises the second as an
+--- error. Use it inside a function wrapped by `socket.protect`.
 ---
 --- ```lua
 --- socket.protect(function() return socket.try(socket.connect("127.0.0.1", 1)) end)()

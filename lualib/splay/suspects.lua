@@ -1,6 +1,6 @@
 --- Keeps track of nodes that a protocol has dropped as unresponsive, and reports any that come
 --- back. An overlay that simply forgets these nodes stays split after a partition heals. This
---- module lets it merge back together.
+--- module lets the parts merge again.
 ---
 --- ```lua
 --- local view = {}
@@ -27,7 +27,7 @@ local MAX_SUSPECTS = 32
 --- events.wait("back", 5)  --> true, job.me.port
 --- ```
 ---
---- Errors: raises an error if an argument has the wrong type. So does the returned function.
+--- Errors: raises an error if an argument has the wrong type, as does the returned function.
 ---@param rpc table the RPC module that the nodes use to serve calls
 ---@param period number seconds between pings; each ping times out after 3 s
 ---@param recovered fun(node: splay.Node) called in a new thread with the node that responded

@@ -5,12 +5,13 @@
 
 ---@class splay.urpc.settings: splay.rpc.settings
 ---@field retry_number integer number of retransmissions spread evenly over the timeout; default 2.
---- Additional retransmissions are sent shortly after the call starts. 0 disables all retransmission
+--- Additional retransmissions are sent shortly after the call starts. Set this to 0 to disable all
+--- retransmission
 ---@field cleaning_after number how long a server keeps an unacknowledged reply, in seconds; default
 --- 120
 ---@field cleaning_interval number has no effect, because servers discard replies when they expire
----@field try_free boolean if true (the default), acknowledge replies so that servers can free their
---- memory
+---@field try_free boolean if true (the default), acknowledge replies so that servers can discard
+--- their cached copies
 ---@field detect_closed boolean if true, a call to a closed port on a live machine fails immediately
 --- with "connection refused", as it does over TCP, which tells the caller that the instance has
 --- crashed. If false (the default), the call is retransmitted until it times out, because the
@@ -41,7 +42,7 @@ function M.infos()
   return "Number of URPCs: " .. core.calls()
 end
 
---- Returns a unique call key.
+--- Returns a unique key for identifying a call.
 ---
 --- `#urpc.get_key()  --> 40`
 ---@return string

@@ -24,8 +24,8 @@ local by_call = { __call = function(nodes) return nodes end }
 ---@param nb_nodes integer? number of nodes, default 50
 ---@param first_port integer? port of the first node, default 20000
 ---@param list_size integer? number of nodes in the node list; defaults to all of them
----@param random boolean? if true, the node list is a random selection of other nodes instead of the
---- first nodes
+---@param random boolean? if true, the node list is a random selection of the other nodes rather
+--- than the first `list_size` nodes
 ---@return table job
 function M.generate_job(position, nb_nodes, first_port, list_size, random)
   position, nb_nodes = tonumber(position), tonumber(nb_nodes) or 50

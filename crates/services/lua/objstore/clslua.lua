@@ -1,4 +1,4 @@
---- Runs Lua scripts where an object is stored, using the cls-lua-client API on top of `rados`.
+--- Runs Lua scripts inside the object store, using the cls-lua-client API on top of `rados`.
 ---
 --- ```lua
 --- local cluster = require("rados").create()

@@ -77,9 +77,9 @@ end
 ---@return integer extra
 function M.version() return 3, 0, 0 end
 
---- Sets an option. Only two options have any effect: `mon_host`, the store's `ADDRESS:PORT`, and
---- `key`, its secret. If `mon_host` is not set, the client uses an in-memory store in this
---- instance.
+--- Sets an option. Only two options have any effect: `mon_host` (the store's `ADDRESS:PORT`) and
+--- `key` (the store's shared secret). If `mon_host` is not set, the client uses an in-memory store
+--- in this instance.
 ---
 --- `rados.create():conf_set("mon_host", "127.0.0.1:7480")  --> 0`
 ---@param option string

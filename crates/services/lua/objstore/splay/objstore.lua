@@ -1,7 +1,7 @@
---- Stores objects and runs code where they are stored (object classes). Each object has data,
---- attributes, an ordered map with a header, and a version. A handler is a Lua function that runs
---- inside the store as a transaction on a single object: either all of its changes take effect or
---- none do. See [Object classes](../objstore.md) for the functions available to handlers.
+--- Provides an object store that can run code on the objects it holds (object classes). Each object
+--- has data, attributes, an ordered map with a header, and a version. A handler is a Lua function
+--- that runs inside the store as a transaction on a single object: either all of its changes take
+--- effect or none do. See [Object classes](../objstore.md) for the functions available to handlers.
 ---
 --- ```lua
 --- local store = objstore.open()
@@ -39,7 +39,7 @@ local M = {}
 ---@field max_seconds number? time limit for a handler in seconds, default 5
 ---@field compat "upstream"|"2013"|nil with "2013", calling an unregistered function returns
 --- -EOPNOTSUPP, as originally documented, instead of -EIO
----@field classes table<string, string>? scripts to install, by name
+---@field classes table<string, string>? scripts to install, indexed by class name
 ---@field log_level integer? handler messages up to this level are also logged locally, default 0
 ---@field log nil|fun(level: integer, line: string, oid: string) called with each locally logged
 --- message; by default, messages go to `splay.log`
@@ -139,8 +139,9 @@ end
 --- ```
 ---
 --- Errors: `nil, "reason", 22` if the script is not valid Lua or the name is invalid.
----@param name string may contain letters, digits, `_`, `-` and dots; "lua" is reserved
----@param script string? nil removes the class
+---@param name string the class name, which may contain letters, digits, `_`, `-` and dots; "lua" is
+--- reserved
+---@param script string? the script's source code, or nil to remove the class
 ---@return boolean? ok nil on error; false if there was no class to remove
 ---@return string? reason
 ---@return integer? number error code
@@ -389,7 +390,7 @@ end
 ---@param after string? only return keys after this one
 ---@param prefix string? only return keys with this prefix
 ---@param max integer? maximum number of entries; unlimited by default
----@return table<string, string> values by key
+---@return table<string, string> values the entries' values, indexed by key
 function Store:map_get_vals(oid, after, prefix, max)
   return core.map_get_vals(self.handle, oid, after or "", prefix or "", max)
 end
@@ -470,7 +471,7 @@ function Store:version(oid) return core.version(self.handle, oid) end
 --- Returns the versions of all objects, including removed ones.
 ---
 --- `objstore.open():versions()  --> {}`
----@return table<string, integer> versions by name
+---@return table<string, integer> versions the versions, indexed by object name
 function Store:versions() return core.versions(self.handle) end
 
 --- Returns the store's object count, total object size, disk usage and version.
@@ -493,7 +494,8 @@ function Store:stats() return core.stats(self.handle) end
 --- changes are missing, in which case the fourth return value is the object's version in this
 --- store. EINVAL means that the argument is not a valid set of changes.
 ---@param changes string
----@param force boolean? if true, a whole object overwrites the local copy regardless of version
+---@param force boolean? if true, an object exported by `whole` overwrites the local copy regardless
+--- of version
 ---@return "done"|"known"|nil applied "known" if the store already has these changes or later ones;
 --- nil on error
 ---@return string? reason
@@ -703,7 +705,7 @@ function Remote:exec(oid, class, handler, input)
   return answer[1], answer[2], lines
 end
 
---- A client's TLS settings. Files must be in PEM format. Pass `{}` to trust the web's public
+--- A client's TLS settings. Files must be in PEM format. Pass `{}` to trust the standard public
 --- certificate authorities (CAs).
 ---@class splay.objstore.Trust
 ---@field cafile string? path to the CA certificates used to verify the store's certificate
@@ -726,7 +728,7 @@ end
 ---
 --- `objstore.connect({ ip = "127.0.0.1", port = 20113 }):read("o")  --> nil, "connection refused"`
 ---
---- Errors: none. The methods return `nil, "reason"` if a call fails.
+--- Errors: none. The client's methods return `nil, "reason"` if a call fails.
 ---@param node splay.Node
 ---@param connection splay.objstore.Connection?
 ---@return splay.objstore.Remote

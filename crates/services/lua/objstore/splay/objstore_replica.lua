@@ -55,8 +55,8 @@ local function accept(self, oid, term, number, changes, whole, version)
   return "yes"
 end
 
---- Calls a replication function on another node: either "promise" or "whole", which returns the
---- whole object.
+--- Calls a replication function on another node. `name` is either "promise", to request a promise,
+--- or "whole", to fetch the entire object.
 ---
 --- ```lua
 --- rpc.server(20114)
@@ -91,8 +91,8 @@ end
 ---@param term integer the term that this node passed to its own `promise`
 ---@param changes string|false|nil pass nil to send the whole object, or false to send nothing and
 --- just check that the replicas still follow this term
----@return table<integer, true>? have true at the index of each peer whose replica matches the local
---- one; nil if this node has seen a higher term
+---@return table<integer, true>? have the peers whose replicas match the local one, as a set of
+--- indices into `peers`; nil if this node has seen a higher term
 ---@return true? refused true if a peer rejected the request, for example because it has seen a
 --- higher term
 function Replica:ship(peers, oid, term, changes)

@@ -25,17 +25,17 @@ local M = {}
 ---@field length number? duration in seconds, default 1; the native engine rounds it up
 ---@field interval number? sampling interval in seconds, default 1
 ---@field percentiles number[]? latency percentiles to report
----@field request_size integer? bytes, default 1
----@field response_size integer? bytes, default 1
+---@field request_size integer? size of each request in bytes, default 1
+---@field response_size integer? size of each response in bytes, default 1
 ---@field buffer_size integer? maximum number of bytes to read or write at once
 ---@field rate number? rate limit for each flow in a stream, in bits per second
 ---@field patience number? how long each side waits for the other, in seconds, default 30
 ---@field hooks table? hook functions, keyed by name: socket, close, sendmsg, recvmsg and recverr
 ---@field native boolean? if false, use the instance's own sockets
 
---- The results from one side of a test, named as in the output of `splay traffic`. They include
---- num_transactions, throughput (in transactions per second), latency_min, latency_mean,
---- latency_p50 (in seconds) and throughput_Mbps.
+--- The results from one side of a test. The fields have the same names as in the output of
+--- `splay traffic`. They include num_transactions, throughput (in transactions per second),
+--- latency_min, latency_mean, latency_p50 (in seconds) and throughput_Mbps.
 ---@class splay.traffic.figures
 ---@field throughput number?
 ---@field throughput_Mbps number?
@@ -314,8 +314,8 @@ end
 ---@field rate number? rate limit for the stream, in bits per second
 ---@field progress fun(entry: splay.traffic.entry)? called with each result
 
---- Measures the network between every pair of nodes, one pair at a time: first latency with tcp_rr,
---- then bandwidth with tcp_stream. All nodes must have called `start`.
+--- Measures network performance between every pair of nodes, one pair at a time: first latency with
+--- tcp_rr, then bandwidth with tcp_stream. All nodes must have called `start`.
 ---
 --- ```lua not run: requires other nodes
 --- local matrix = traffic.matrix(job.nodes, { length = 1 })
