@@ -76,7 +76,7 @@ pub const KEYS: &[Key] = &[
         "seed",
         "seed",
         "S",
-        "Set the random seed for placement, node lists, churn and math.random [default: the controller's choice]",
+        "Set the random seed for placement, node lists, churn and math.random [default: chosen by the controller]",
     ),
     one(
         RUN,
@@ -90,7 +90,7 @@ pub const KEYS: &[Key] = &[
         "etcd",
         "etcd",
         "",
-        "Give the instances a shared key store, available through `etcd.new()` and job.etcd",
+        "Give the instances a shared key-value store, available through `etcd.new()` and job.etcd",
     ),
     one(RUN, "max_time", "max-time", "TIME", "Kill the job once it has run this long [default: 10000s]"),
     one(
@@ -206,7 +206,7 @@ pub const KEYS: &[Key] = &[
         "factor",
         "factor",
         "F",
-        "Reserve F times as many seats as the job needs, keeping the extra ones as spares; F is from 1 to 10 [default: 1.25]",
+        "Reserve F times as many seats as the job needs, keeping the extra ones as spares; F must be between 1 and 10 [default: 1.25]",
     ),
     one(PLACEMENT, "exclusive", "exclusive", "", "Don't share this job's machines with other jobs"),
     one(
@@ -233,7 +233,7 @@ pub const KEYS: &[Key] = &[
         "labels",
         "label",
         "KEY=VALUE",
-        "Use only splayds with this label (omit =VALUE to match any)",
+        "Use only splayds with this label (omit =VALUE to match any value)",
     ),
     old(
         many(
