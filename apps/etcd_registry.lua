@@ -1,6 +1,6 @@
 -- A crash-tolerant service with one leader and a registry of live nodes, built on etcd keys.
 --
--- Every node except the first registers a key in the job's key store and keeps refreshing its TTL,
+-- Every node except the first registers in the job's key-value store and keeps refreshing its TTL,
 -- so the registry doubles as a failure detector. Some nodes also stand for election: each candidate
 -- joins a queue by creating a key with a TTL, and waits for the candidate ahead of it. The leader
 -- tags its work with its term (a fencing token). A resource on the first node rejects any term
@@ -14,7 +14,7 @@
 --    etcd yes
 --    END SPLAY RESOURCES RESERVATION
 --    etcd=http://127.0.0.1:2379 uses an existing server: `splay etcd`, or etcd itself. If you omit
---    it and the job has no key store, the first node runs a server.
+--    it and the job has no key-value store, the first node runs a server.
 -- Parameters: ttl=2          seconds until a silent node is removed; longer above 200 nodes
 --             work=0.5       seconds between the leader's work items
 --             term=3         seconds after which a leader steps down

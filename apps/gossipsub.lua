@@ -204,24 +204,39 @@ function M.start(settings)
 
   -- Random peers rarely include the subscribers of a small topic. Datagrams find them without a
   -- connection to every node that is asked.
-  local function seek_subscribers()
-    local sought = {}
-    for _, sets in ipairs { mesh, fanout } do
-      for topic in pairs(sets) do
-        if #subscribers(topic, {}) < p.d_low then sought[#sought + 1] = topic end
-      end
-    end
-    for _, node in ipairs(sought[1] and self:contacts(p.dial) or {}) do
+  local function seek(sought, count)
+    for _, node in ipairs(sought[1] and self:contacts(count) or {}) do
       local topics = misc.random_pick(sought, MAX_SOUGHT_TOPICS)
       if not peers[node] then self.send(node, "seek", topics) end
     end
+  end
+
+  -- The subscribers of a rare topic can form islands, so a node keeps looking, slowly. Its pauses
+  -- grow with its age, which keeps the number of links logarithmic in time.
+  local paused_until = {} -- by topic: a heartbeat
+
+  local function seek_subscribers()
+    local lacking, rare = {}, {}
+    for _, sets in ipairs { mesh, fanout } do
+      for topic in pairs(sets) do
+        local known = #subscribers(topic, {})
+        local is_rare = known - #subscribers(topic, outbound) < misc.size(outbound) / 2
+        if known < p.d_low then
+          lacking[#lacking + 1] = topic
+        elseif is_rare and beat >= (paused_until[topic] or 0) then
+          rare[#rare + 1] = topic
+        end
+      end
+    end
+    seek(lacking, p.dial)
+    seek(rare, 1)
   end
 
   -- A peer that seeks has restarted, although its idle link may still seem open.
   function on.seek(from, topics)
     for _, topic in ipairs(topics) do
       if mesh[topic] then
-        self.send(from, "found") -- a seeker behind NAT has to dial by itself
+        self.send(from, "found", topic) -- a seeker behind NAT has to dial by itself
         return dial(from)
       end
     end
@@ -229,7 +244,8 @@ function M.start(settings)
 
   function on.keepalive() end
 
-  function on.found(from)
+  function on.found(from, topic)
+    paused_until[topic] = beat * (1 + math.random())
     if not peers[from] then dial(from) end
   end
 

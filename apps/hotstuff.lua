@@ -291,6 +291,9 @@ local function start_replica(self, service)
     local receivers = is_waiting and service.others or { misc.random_pick_one(service.others) }
     service.broadcast(receivers, "status", newest.view, executed.view)
     if asked_views[me] == view then service.broadcast(receivers, unpack(announcement)) end
+    if is_waiting and not has_quorum_in_view() then -- the client may have reached nobody else
+      service.send(misc.random_pick_one(receivers), "request", service.oldest_pending())
+    end
     if not blocks[high_qc.digest] then
       fetcher.ask(misc.random_pick_one(receivers), high_qc.digest, executed.view)
     end

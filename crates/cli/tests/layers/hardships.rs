@@ -320,6 +320,43 @@ fn a_byzantine_log_warns_of_a_timeout_below_its_latency() {
 }
 
 #[test]
+fn a_byzantine_client_warns_if_replies_come_after_it_has_given_up() {
+    let workspace = Workspace::with(&LOG.replace(":rep(arg[3]))", ":rep(arg[3]), 2)"));
+    for protocol in ["pbft", "hotstuff"] {
+        let command = format!("sim app.lua -n 5 --seed 1 --latency 600ms -- {protocol} 0 1 1 0");
+        says(&workspace, &command, 0, &format!("{protocol}.timeout"));
+    }
+}
+
+#[test]
+fn a_request_that_reaches_only_one_byzantine_replica_is_executed() {
+    let workspace = Workspace::with(LOG);
+    workspace.write("f", "at 0s drop between {5} and {1,2,3} one-way");
+    for protocol in ["pbft", "hotstuff"] {
+        let command = format!("sim app.lua -n 5 --seed 1 --faults f -- {protocol} 0 1 1 1");
+        let out = splay(&workspace, &command).ended(0).out;
+        let count = out.lines().filter_map(|line| line.split('\t').nth(1)?.parse::<u32>().ok()).max();
+        assert!(count >= Some(10), "{protocol}: {out}");
+    }
+}
+
+/// Each half has enough subscribers for a mesh. With `dial=2`, random links are unlikely to join them.
+#[test]
+fn the_islands_of_a_rare_gossipsub_topic_merge() {
+    let workspace = Workspace::with(
+        "channel = require('gossipsub').start { dial = 2, d_low = 2, receive = function() print 'got' end }
+         if job.position <= 6 then channel:join 't' end
+         require('splay.events').run()",
+    );
+    workspace.write(
+        "f",
+        "from 0s to 60s partition {1..3, 7..33} from rest\nat 150s call `channel:publish('t', 1)` on {1}",
+    );
+    let outcome = splay(&workspace, "sim app.lua -n 60 --seed 1 --for 160s --faults f").ended(0);
+    assert_eq!(outcome.lines(), ["got"; 6]);
+}
+
+#[test]
 fn layers_that_share_a_name_and_only_some_members_get_a_warning() {
     let workspace = Workspace::with(
         "require('cyclon').start { members = job.position <= 3 and { 1, 2, 3 } or { tonumber(arg[1]), 4, 5, 6 } }
