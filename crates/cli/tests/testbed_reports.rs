@@ -259,10 +259,9 @@ fn a_job_warns_about_layers_that_share_a_name_and_only_some_members() {
     let workspace = program(
         "require('cyclon').start { members = job.position <= 2 and 'a' or { 2, 3, 4 } } events.exit()",
     );
-    for folder in ["", "--runs runs"] {
-        let err = inside(&workspace, 2, &format!("splay submit app.lua --groups a=2,b=2 --wait {folder}"))
-            .ended(0)
-            .err;
-        assert_eq!(err.matches("different `members` but share node 2").count(), 1, "{err}");
-    }
+    let script = "submit='splay submit app.lua --groups a=2,b=2'
+        $submit --wait; $submit --wait --runs runs
+        id=$($submit --detach); splay logs $id -f; splay logs $id";
+    let err = inside(&workspace, 2, script).ended(0).err;
+    assert_eq!(err.matches("different `members` but share node 2").count(), 4, "{err}");
 }

@@ -10,9 +10,10 @@ use clap::{Args, ValueEnum};
 use crossbeam_channel::unbounded;
 use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_engines::interrupt;
-use splay_protocol::api::LogLine;
+use splay_protocol::api::{Job, LogLine};
 use splay_report::instance_set::InstanceSet;
 
+use crate::testbed::checks::warn_of_overlaps;
 use crate::testbed::client::{Client, path_segment};
 use crate::testbed::follow::{self, JobUpdate};
 use crate::testbed::lines::LineFormat;
@@ -133,7 +134,7 @@ pub fn execute(args: LogsArgs) -> Result<ExitCode, Failure> {
         json: args.target.json,
     };
     if args.follow {
-        follow(client, &args, format, &mut out)
+        follow(client, &job, &args, format, &mut out)
     } else {
         let mut query = args.query();
         if let Some(tail) = args.tail {
@@ -152,12 +153,17 @@ pub fn execute(args: LogsArgs) -> Result<ExitCode, Failure> {
             }
         }
         out.flush()?;
+        // The reports can be as large as the log, so a request for a few lines doesn't fetch them.
+        if query.is_empty() {
+            warn_of_overlaps(&client, &job);
+        }
         Ok(ExitCode::SUCCESS)
     }
 }
 
 fn follow(
     client: Client,
+    job: &Job,
     args: &LogsArgs,
     mut format: LineFormat,
     out: &mut Destination,
@@ -184,6 +190,7 @@ fn follow(
             JobUpdate::ControllerBack => print_status("the controller answers again"),
             JobUpdate::LinesEnd => {
                 out.flush()?;
+                warn_of_overlaps(&client, job);
                 return Ok(ExitCode::SUCCESS);
             }
             JobUpdate::Failed(failure) => return Err(failure),

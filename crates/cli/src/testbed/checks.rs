@@ -48,6 +48,23 @@ fn decode(values: &[String]) -> Option<Vec<Value>> {
     values.iter().map(|value| Some(STANDARD.decode(value).ok()?.into())).collect()
 }
 
+fn overlap_warning(job: &Job) -> OverlapWarning {
+    let instances = job.summary.instances;
+    OverlapWarning::new(Groups::of_environment(&job.submission.environment, instances), instances)
+}
+
+/// Warns about layers that overlap, without judging any check. An older controller has no reports to look at.
+pub fn warn_of_overlaps(client: &Client, job: &Job) {
+    let path = format!("/jobs/{}/checks", path_segment(&job.summary.id));
+    let Ok(mut stream) = client.stream(&path, &[]) else { return };
+    let mut overlaps = overlap_warning(job);
+    while let Ok(Some(event)) = sse::next(&mut stream) {
+        if let Ok(JobReport { what: ReportKind::Layer { layer }, .. }) = serde_json::from_str(&event.data) {
+            overlaps.add(&layer);
+        }
+    }
+}
+
 /// Fetches the checks of a job, adds to `conditions`, and warns about layers that overlap.
 /// `None`: the controller is of release 0.4.0 or earlier, and keeps no reports.
 pub fn fetch(
@@ -63,8 +80,7 @@ pub fn fetch(
         opened => opened?,
     };
     let (mut results, mut is_whole, mut has_lost) = (CheckResults::default(), false, false);
-    let groups = Groups::of_environment(&whole.submission.environment, job.instances);
-    let mut overlaps = OverlapWarning::new(groups, job.instances);
+    let mut overlaps = overlap_warning(whole);
     while let Ok(Some(event)) = sse::next(&mut stream) {
         match serde_json::from_str(&event.data) {
             Ok(JobReport { what: ReportKind::End, .. }) => is_whole = true,
