@@ -182,7 +182,7 @@ const TESTS_OF_BOUNDS: &[(&str, &[&str])] = &[
         "connections",
         &["a_full_address_loses_its_oldest_connection", "a_standby_bounds_connections_like_the_leader"],
     ),
-    ("connections to key stores", &["the_jobs_of_a_user_share_their_connections_to_key_stores"]),
+    ("connections to key-value stores", &["the_jobs_of_a_user_share_their_connections_to_key_stores"]),
     ("other requests", &["slow_and_oversized_requests"]),
     ("failed logins", &["passwords_and_tokens"]),
     ("sessions", &["a_copied_machine_is_refused_while_the_other_is_there"]),

@@ -21,7 +21,7 @@ pub async fn list(
 ) -> ApiResult<Page<JobKey>> {
     let spec = super::jobs::visible_spec(&app, &caller, &id).await?;
     if spec.etcd.is_none() {
-        let text = format!("job `{id}` has no key store: it was submitted without `etcd`");
+        let text = format!("job `{id}` has no key-value store: it was submitted without `etcd`");
         return Err(ApiError::new(ErrorCode::NotFound, text));
     }
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
@@ -57,7 +57,7 @@ pub async fn connect(
     let slot = app.key_connections.try_take(&spec.owner).ok_or_else(|| {
         let (owner, most) = (&spec.owner, app.config.etcd_connections);
         let text = format!(
-            "the jobs of {owner} have {most} connections to key stores, and may have no more \
+            "the jobs of {owner} have {most} connections to key-value stores, and may have no more \
              (the controller's option max_etcd_connections)"
         );
         ApiError::new(ErrorCode::TooMany, text)

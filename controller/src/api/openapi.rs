@@ -54,7 +54,7 @@ pub const OPERATIONS: &[(&str, &str, &str, &str, &str)] = &[
     ("/jobs/{id}/code", "get", "user", "A job's program", "bytes"),
     ("/jobs/{id}/files/{path}", "get", "user", "One of a job's files", "bytes"),
     ("/jobs/{id}/events", "get", "user", "A job's events, as server-sent events", "events"),
-    ("/jobs/{id}/keys", "get", "user", "The keys in a job's key store", "[JobKey]"),
+    ("/jobs/{id}/keys", "get", "user", "The keys in a job's key-value store", "[JobKey]"),
     (
         "/jobs/{id}/counters",
         "get",

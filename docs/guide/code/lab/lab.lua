@@ -15,7 +15,7 @@ local MODULES = { "splay.base", "splay.events", "splay.groups", "splay.messages"
 local function run_server()
   local load_module, allowed = require, {}
   for _, name in ipairs(MODULES) do allowed[name] = load_module(name) end
-  -- Raw sockets would give access to the run's key store, which never loses a message.
+  -- Raw sockets would give access to the run's key-value store, which never loses a message.
   for _, name in ipairs { "module", "package", "socket", "splay" } do rawset(_G, name, nil) end
   rawset(_G, "require", function(name)
     return allowed[name] or error(("this lab doesn't allow %s"):format(tostring(name)), 2)
