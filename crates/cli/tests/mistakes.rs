@@ -132,6 +132,23 @@ fn an_inline_fault_without_a_time_is_explained() {
 }
 
 #[test]
+fn a_command_line_that_does_not_fit_is_explained() {
+    for (statement, options, text, is_expected) in [
+        ("messages.every(1000, print)", "", "1000 seconds", true),
+        ("messages.every(1000, print)", "--for=1h", "1000 seconds", false),
+        ("messages.every(600, print)", "", "600 seconds", false),
+        ("print(tonumber(arg[1]) or 3)", "-- timeout=10", "not a number", true),
+        ("print(tonumber(arg[1]) or 3)", "-- 10 other=1", "not a number", false),
+        ("", "--faults at 0s crash node 1", "in quotes", true),
+    ] {
+        let workspace = Workspace::with(&format!("{PRELUDE} {statement} events.run(events.exit)"));
+        let command = format!("sim app.lua -n2 {options}");
+        let err = splay(&workspace, &command.split_whitespace().collect::<Vec<_>>()).err;
+        assert_eq!(err.contains(text), is_expected, "{statement} {options}: {err}");
+    }
+}
+
+#[test]
 fn a_forgotten_size_and_a_delay_in_milliseconds_get_a_note() {
     let workspace = Workspace::with(&format!("{PRELUDE}\nevents.run(function() events.sleep(2000) end)"));
     for (command, is_alone, is_cut_off) in [

@@ -2,7 +2,8 @@
 
 use crate::names::{Module, path};
 use crate::tree::{
-    Call, Expr, ExprKind, Function, Stat, StatKind, Visitor, walk_block, walk_expr, walk_stat,
+    Call, Expr, ExprKind, Function, Stat, StatKind, Visitor, each_expr, each_part, each_stat, walk_block,
+    walk_expr, walk_stat,
 };
 use crate::{Finding, FindingKind, View};
 
@@ -43,7 +44,10 @@ impl Visitor for Seeker<'_> {
             StatKind::Repeat(body, condition) => (condition, body, false),
             _ => return walk_stat(self, stat),
         };
-        if self.is_busy(condition, body, goes_on) {
+        let is_spin = body.is_empty()
+            && !matches!(condition.kind, ExprKind::Bool(_))
+            && has_no_effect(self.view, condition);
+        if self.is_busy(condition, body, goes_on) || is_spin {
             self.findings.push(Finding {
                 at: stat.at,
                 code: FindingKind::BusyLoop,
@@ -81,6 +85,33 @@ impl Seeker<'_> {
             }
         }
     }
+}
+
+/// Whether an expression calls only functions that inspect tables, directly or through a function of the source.
+fn has_no_effect(view: &View<'_>, expr: &Expr) -> bool {
+    let inspects = |call: &Call| {
+        matches!(
+            view.names.called_library_name(call).as_deref(),
+            Some("pairs" | "ipairs" | "next" | "splay.misc.size")
+        )
+    };
+    let is_private =
+        |target: &Expr| matches!(target.kind, ExprKind::Local(local) if !view.chunk.locals[local].captured);
+    let mut is_pure = true;
+    each_part(expr, |part| {
+        let Some(call) = part.call().filter(|call| !inspects(call)) else { return };
+        let Some(function) = view.types.function(view.types.callee(call)) else {
+            is_pure = false;
+            return;
+        };
+        each_expr(&function.definition.body, |inner| is_pure &= inner.call().is_none_or(inspects));
+        each_stat(&function.definition.body, |stat| {
+            if let StatKind::Assign(targets, _) = &stat.kind {
+                is_pure &= targets.iter().all(is_private);
+            }
+        });
+    });
+    is_pure
 }
 
 /// Properties of a piece of code.

@@ -29,6 +29,13 @@ pub fn remote_name<'a>(view: &View<'_>, call: &'a Call) -> Option<&'a Expr> {
     call.arguments.iter().skip(1).take(2).find_map(named).filter(|_| is_remote_call(view, call))
 }
 
+/// The function in this source that a remote call names.
+pub fn remote_function<'a>(view: &'a View<'_>, call: &Call) -> Option<&'a Function> {
+    let name = remote_name(view, call)?;
+    let global = Expr { at: name.at, kind: ExprKind::Global(name.text()?.to_owned()) };
+    Some(&view.types.function_numbered(*view.names.functions(&global).first()?)?.definition)
+}
+
 struct Seeker<'a> {
     view: &'a View<'a>,
     findings: &'a mut Vec<Finding>,
@@ -76,7 +83,8 @@ impl Seeker<'_> {
             && self.view.is_whole_program()
             && self.view.facts.first_use(&module.canonical(), "server").is_none()
         {
-            let module = module.shown();
+            let callee = self.view.callee_text(call);
+            let module = callee.rsplit_once('.').map_or(module.shown(), |(variable, _)| variable);
             let message =
                 format!("no node can answer this call, because the program never calls `{module}.server`");
             let hint = format!("start every node with `assert({module}.server(job.me))`");

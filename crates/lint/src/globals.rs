@@ -6,6 +6,7 @@ use splay_runtime::vm::suggest_library;
 
 use crate::names::Module;
 use crate::runtime::LUA_MODULES;
+use crate::tree::{Position, Stat, StatKind};
 use crate::versions::is_version_dependent;
 use crate::{Finding, FindingKind, View, is_library};
 
@@ -66,12 +67,31 @@ fn undefined(view: &View<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
+/// The line of a top-level `local` with this name further down, unless it's a copy of the global.
+fn later_local(view: &View<'_>, name: &str, after: Position) -> Option<usize> {
+    let declares = |stat: &&Stat| match &stat.kind {
+        StatKind::Local(locals, values) => {
+            locals.iter().any(|local| view.chunk.locals[*local].name == name)
+                && values.iter().all(|value| value.global() != Some(name))
+        }
+        _ => false,
+    };
+    view.chunk.body.iter().filter(|stat| stat.at > after).find(declares).map(|stat| stat.at.line)
+}
+
 fn accidental(view: &View<'_>, findings: &mut Vec<Finding>) {
     let mut reported = std::collections::BTreeSet::new();
     for assigned in view.facts.assigned.iter().filter(|assigned| assigned.in_function && !assigned.function) {
         let name = assigned.name.as_str();
         let meant = view.runtime.globals.contains(name) || view.program.declares(name);
         if meant || !reported.insert(name) {
+            continue;
+        }
+        if let Some(line) = later_local(view, name, assigned.at) {
+            let message =
+                format!("this assigns a global, because the local `{name}` isn't declared until line {line}");
+            let hint = "move the declaration above this function";
+            findings.push(Finding::new(assigned.at, FindingKind::MisspeltGlobal, message, hint));
             continue;
         }
         let is_read = !view.is_whole_program() || view.facts.reads.iter().any(|(read, _)| read == name);

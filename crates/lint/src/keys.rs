@@ -36,8 +36,10 @@ fn unknown_field(view: &View<'_>, object: &Expr, key: &Expr, name: &str) -> Opti
         return Some(Finding::new(key.at, FindingKind::UnknownField, message, "rename the variable"));
     }
     // A field that is never set may just be an option, so there has to be another sign of a mistake.
-    let fields = view.types.tables(value).flat_map(|table| table.fields.keys()).map(String::as_str);
-    let similar = most_similar(name, fields).map(|field| format!("did you mean `{field}`?"));
+    let fields = || view.types.tables(value).flat_map(|table| table.fields.keys()).map(String::as_str);
+    let similar = most_similar(name, fields())
+        .or_else(|| fields().find(|field| name.len() > 2 && field.starts_with(name)))
+        .map(|field| format!("did you mean `{field}`?"));
     let has_fields = view.types.tables(value).any(|table| !table.fields.is_empty());
     let hint = similar.or_else(|| python::method(name).filter(|_| !has_fields).map(str::to_owned))?;
     let message = format!("{} never gets a field `{name}`, so this is nil", view.subject(object));

@@ -5,8 +5,8 @@
 mod arguments;
 mod blocking;
 mod calls;
+mod checks;
 mod conditions;
-mod delays;
 mod facts;
 mod globals;
 mod holes;
@@ -19,6 +19,7 @@ mod lower;
 mod names;
 mod nodes;
 mod operators;
+mod options;
 mod printing;
 mod results;
 mod runtime;
@@ -212,10 +213,14 @@ impl Source {
         self.parsed.as_ref().ok().map(|parsed| &parsed.facts)
     }
 
-    /// The first literal delay, in seconds, that is longer than a run and may have been meant as milliseconds.
-    pub fn delay_beyond(&self, limit_seconds: f64) -> Option<(Position, f64)> {
+    /// The first place that is at odds with a run's time limit or arguments, and a note about it.
+    pub fn conflict_with(
+        &self,
+        limit_seconds: Option<f64>,
+        arguments: &[String],
+    ) -> Option<(Position, String)> {
         let (chunk, names) = self.parsed.as_ref().ok()?.tree.as_ref()?;
-        delays::first_beyond(chunk, names, limit_seconds)
+        options::first_conflict(chunk, names, limit_seconds, arguments)
     }
 
     /// The questions to the runtime that the checks need answered.
@@ -261,6 +266,7 @@ impl Source {
             sharing::check,
             printing::check,
             slips::check,
+            checks::check,
         ] {
             check(&view, &mut findings);
         }

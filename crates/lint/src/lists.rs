@@ -58,6 +58,13 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     each_expr(&view.chunk.body, |expr| match &expr.kind {
         ExprKind::Index(list, index) if !precautions.with_default.contains(&std::ptr::from_ref(expr)) => {
             findings.extend(wrong_index(view, &precautions, list, index));
+            // In a list of nodes, this index is a way to find the predecessor.
+            if view
+                .types
+                .is_table(view.types.of(list), |list| list.is_list() && list.entries.is(ANY_NUMBER | TEXT))
+            {
+                findings.extend(zero_based_position(view, &precautions, list, index));
+            }
         }
         ExprKind::Length(table) => findings.extend(not_a_list(view, "#", table)),
         ExprKind::Call(call) => {
@@ -115,7 +122,7 @@ fn wrong_index(view: &View<'_>, precautions: &Precautions, list: &Expr, index: &
     Some(Finding::new(index.at, FindingKind::ListIndex, message, hint))
 }
 
-/// Finds `list[job.position - 1] = value`.
+/// Finds `list[job.position - 1]`.
 fn zero_based_position(
     view: &View<'_>,
     precautions: &Precautions,
@@ -125,7 +132,7 @@ fn zero_based_position(
     let ExprKind::Binary(Op::Arithmetic, position, offset) = &index.kind else { return None };
     let is_shifted =
         view.types.of(position).is(POSITION) && offset.number() == Some(1.0) && !precautions.tests_position;
-    let message = "node 1 stores this at index 0, but lists start at 1, just as positions do";
+    let message = "node 1 uses index 0 here, but lists start at 1, just as positions do";
     (is_shifted && view.types.is_table(view.types.of(list), |table| table.is_sequence))
         .then(|| Finding::new(index.at, FindingKind::ListIndex, message, "leave out the `- 1`"))
 }
@@ -157,9 +164,11 @@ fn not_a_list(view: &View<'_>, operation: &str, expr: &Expr) -> Option<Finding> 
         ));
     }
     let has_no_numbers = |table: &Table| !table.is_open && !table.keys.may_be(ANY_NUMBER | UNKNOWN);
-    // Such a table has gaps until it's complete, and `#` may stop at any of them.
-    let has_gaps = |table: &Table| {
-        operation == "#" && !table.is_sequence && (table.keys.is(POSITION) || table.entries.is(BOOLEAN))
+    // Such a table has gaps until it's complete, and `#` and `ipairs` stop at a gap.
+    let has_gaps = |table: &Table| match operation {
+        _ if table.is_sequence => false,
+        "#" => table.keys.is(POSITION) || table.entries.is(BOOLEAN),
+        _ => operation == "ipairs" && table.keys.is(POSITION),
     };
     let has_keys = view.types.tables(value).any(|table| table.key_types() != 0);
     if !has_keys

@@ -17,6 +17,7 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
         StatKind::For(counter, bounds, body) => {
             let [start, limit] = &bounds[..] else { return };
             findings.extend(missing_step(start, limit));
+            findings.extend(extra_round(start, limit, *counter, body));
             match &limit.kind {
                 ExprKind::Length(list) => findings.extend(removal(view, list, *counter, body)),
                 _ => findings.extend(bounds_of_range(start, limit, *counter, body)),
@@ -56,6 +57,17 @@ fn missing_step(start: &Expr, limit: &Expr) -> Option<Finding> {
             message,
             "to count down, add a step: `for i = n, 1, -1 do`",
         )
+    })
+}
+
+/// Finds `for _ = 0, n` as a way to repeat something. A limit such as `n - 1` or 99 shows that the author has counted.
+fn extra_round(start: &Expr, limit: &Expr, counter: Local, body: &[Stat]) -> Option<Finding> {
+    let mut is_deliberate = matches!(limit.bare().kind, ExprKind::Binary(..))
+        || limit.number().is_some_and(|limit| limit % 10.0 == 9.0);
+    each_expr(body, |expr| is_deliberate |= expr.is_local(counter));
+    let message = "a `for` loop includes both of its bounds, so a loop from 0 to n runs n + 1 times";
+    (start.number() == Some(0.0) && !is_deliberate).then(|| {
+        Finding::new(start.at, FindingKind::ForLoop, message, "to repeat something n times, start at 1")
     })
 }
 

@@ -33,7 +33,7 @@ fn missing_field(view: &View<'_>, object: &Expr, key: &Expr, field: &str) -> Opt
     let (fields, hint) = if node.is(NODE_VALUE) && !["ip", "port", "position"].contains(&field) {
         (
             "`ip`, `port` and `position`",
-            "use `position` to identify a node; in a handler, the first parameter is always the sender",
+            "use `position` to identify a node; a handler's first parameter is the sender, and `pairs` gives the key first",
         )
     } else if node.is_node_table() && lacks_field && view.is_whole_program() {
         (

@@ -2,8 +2,9 @@
 
 use std::collections::HashSet;
 
+use crate::calls::remote_function;
 use crate::conditions::is_used_as_data;
-use crate::tree::{Call, Expr, ExprKind, Local, Op, StatKind, each_expr, each_stat};
+use crate::tree::{Call, Expr, ExprKind, Local, Op, StatKind, each_expr, each_stat, first_results};
 use crate::types::{TEXT, Table};
 use crate::{Finding, FindingKind, View};
 
@@ -117,7 +118,7 @@ fn status_as_result(view: &View<'_>, variable: Local, values: &[Expr]) -> Option
     let has_status = name == "pcall"
         || name.ends_with(".acall")
         || name == "splay.events.wait" && call.arguments.len() == 2 && fires_values(view);
-    if !has_status || !is_used_as_data(view, &view.chunk.body, variable) {
+    if !has_status || !(is_used_as_data(view, &view.chunk.body, variable) || asks_yes_or_no(view, call)) {
         return None;
     }
     let (callee, variable) = (view.callee_text(call), &view.chunk.locals[variable].name);
@@ -130,6 +131,13 @@ fn status_as_result(view: &View<'_>, variable: Local, values: &[Expr]) -> Option
         message,
         format!("write `local ok, {variable} = {callee}(...)`"),
     ))
+}
+
+fn asks_yes_or_no(view: &View<'_>, call: &Call) -> bool {
+    let may_be_false = |result: &Expr| {
+        matches!(result.kind, ExprKind::Bool(false) | ExprKind::Binary(Op::Equality | Op::Order, ..))
+    };
+    remote_function(view, call).is_some_and(|function| first_results(function).iter().any(may_be_false))
 }
 
 fn fires_values(view: &View<'_>) -> bool {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use splay_model::similarity::most_similar;
 
-use crate::calls::remote_name;
+use crate::calls::{remote_function, remote_name};
 use crate::tree::{Call, Expr, ExprKind, Item, Op, StatKind, each_expr, each_index, each_stat};
 use crate::{Finding, FindingKind, View};
 
@@ -88,8 +88,7 @@ fn false_for_missing(view: &View<'_>, lookup: &Expr, literal: &Expr) -> Option<F
 fn swapped_arguments(view: &View<'_>, call: &Call) -> Option<Finding> {
     let name = remote_name(view, call)?;
     let ExprKind::Table(items) = &call.arguments.get(1)?.kind else { return None };
-    let global = Expr { at: name.at, kind: ExprKind::Global(name.text()?.to_owned()) };
-    let function = &view.types.function_numbered(*view.names.functions(&global).first()?)?.definition;
+    let function = remote_function(view, call)?;
     let given = items
         .iter()
         .skip(1)

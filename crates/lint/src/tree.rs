@@ -273,6 +273,17 @@ pub fn each_part(expr: &Expr, visit: impl FnMut(&Expr)) {
     Expressions(visit).expr(expr);
 }
 
+/// The first value of each `return` in a function, and in the functions inside it.
+pub fn first_results(function: &Function) -> Vec<Expr> {
+    let mut results = Vec::new();
+    each_stat(&function.body, |stat| {
+        if let StatKind::Return(values) = &stat.kind {
+            results.extend(values.first().cloned());
+        }
+    });
+    results
+}
+
 /// Visits every `object[key]` in a block. The third argument says whether it's being assigned to.
 pub fn each_index(block: &[Stat], mut visit: impl FnMut(&Expr, &Expr, bool)) {
     let mut visit = |expr: &Expr, is_target| {

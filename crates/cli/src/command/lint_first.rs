@@ -36,6 +36,7 @@ const PEER_LIBRARIES: [&str; 4] = ["splay.messages", "splay.rpc", "splay.urpc", 
 pub struct Extent {
     has_default_size: bool,
     time_limit: Option<Duration>,
+    arguments: Vec<String>,
 }
 
 impl Extent {
@@ -45,6 +46,7 @@ impl Extent {
         Extent {
             has_default_size: !["instances", "groups", "churn"].into_iter().any(is_given),
             time_limit: options.get_one("time_limit").copied(),
+            arguments: options.get_many("arguments").into_iter().flatten().cloned().collect(),
         }
     }
 
@@ -54,15 +56,12 @@ impl Extent {
             files.flat_map(|facts| &facts.requires).any(|(name, _)| PEER_LIBRARIES.contains(&name.as_str()));
         let size = (self.has_default_size && has_peers)
             .then(|| "running a single instance, which has no peers; set the number with -n".to_owned());
-        let delay = library.sources.iter().find_map(|(path, source)| {
-            let (at, seconds) = source.delay_beyond(self.time_limit?.as_secs_f64())?;
-            Some(format!(
-                "{}:{}: a delay of {seconds} seconds is longer than the run; delays aren't in milliseconds",
-                path.display(),
-                at.line
-            ))
+        let limit_seconds = self.time_limit.map(|limit| limit.as_secs_f64());
+        let conflict = library.sources.iter().find_map(|(path, source)| {
+            let (at, text) = source.conflict_with(limit_seconds, &self.arguments)?;
+            Some(format!("{}:{}: {text}", path.display(), at.line))
         });
-        size.into_iter().chain(delay).collect()
+        size.into_iter().chain(conflict).collect()
     }
 }
 

@@ -98,6 +98,12 @@ fn unknown_argument(error: &clap::Error, command: &clap::Command, words: &[Strin
     if let Some([option, value]) = words.windows(2).find(is_stray).filter(|_| !argument.starts_with('-')) {
         return Some(format!("{option} needs an equals sign before its value: `{option}={value}`"));
     }
+    if words
+        .windows(3)
+        .any(|words| words[0] == "--faults" && ["at", "from", "every"].contains(&words[1].as_str()))
+    {
+        return Some("put the whole fault rule in quotes: `--faults \"at 5s crash node 3\"`".to_owned());
+    }
     let takes_more = command.get_positionals().any(clap::Arg::is_last_set);
     if takes_more && !argument.starts_with('-') {
         let is_count = argument.parse::<u32>().is_ok() && option("instances").is_some();

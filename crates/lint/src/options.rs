@@ -1,0 +1,56 @@
+//! Finds places where a program is at odds with its command line: a delay that seems to be in milliseconds, and an argument that
+//! is read as a number but isn't one.
+
+use crate::names::Names;
+use crate::tree::{Chunk, ExprKind, Op, Position, each_expr};
+
+/// Nobody means a smaller number as milliseconds, and a larger one stands for "forever".
+const LIKELY_MILLISECONDS: std::ops::RangeInclusive<f64> = 100.0..=60_000.0;
+
+/// The functions whose first argument is a delay.
+const TIMERS: [&str; 3] = ["splay.events.sleep", "splay.events.periodic", "splay.messages.every"];
+
+/// Without a time limit, only a period is suspect, and only if it's a round number of milliseconds but not of minutes.
+fn is_too_long(timer: &str, seconds: f64, limit_seconds: Option<f64>) -> bool {
+    let is_odd_period = timer != "splay.events.sleep" && seconds % 500.0 == 0.0 && seconds % 60.0 != 0.0;
+    LIKELY_MILLISECONDS.contains(&seconds) && limit_seconds.map_or(is_odd_period, |limit| seconds > limit)
+}
+
+pub fn first_conflict(
+    chunk: &Chunk,
+    names: &Names,
+    limit_seconds: Option<f64>,
+    arguments: &[String],
+) -> Option<(Position, String)> {
+    let mut first = None;
+    each_expr(&chunk.body, |expr| {
+        let Some(call) = expr.call() else { return };
+        let (Some(name), Some(operand)) = (names.called_library_name(call), call.arguments.first()) else {
+            return;
+        };
+        if TIMERS.contains(&name.as_str())
+            && let Some(seconds) = names.value(operand).number()
+            && is_too_long(&name, seconds, limit_seconds)
+        {
+            let text =
+                format!("a delay of {seconds} seconds may outlast the run; delays aren't in milliseconds");
+            first.get_or_insert((expr.at, text));
+        }
+        // As in `arg and arg[1]`.
+        let operand = match &operand.kind {
+            ExprKind::Binary(Op::And, _, right) => right,
+            _ => operand,
+        };
+        if name == "tonumber"
+            && let ExprKind::Index(list, index) = &operand.kind
+            && list.global() == Some("arg")
+            && let Some(index) = index.number().filter(|index| *index >= 1.0)
+            && let Some(word) = arguments.get(index as usize - 1).filter(|word| word.contains('='))
+        {
+            let text =
+                format!("`arg[{index}]` is \"{word}\", not a number; `cli.parameters` reads NAME=VALUE");
+            first.get_or_insert((expr.at, text));
+        }
+    });
+    first
+}
