@@ -132,6 +132,24 @@ fn an_inline_fault_without_a_time_is_explained() {
 }
 
 #[test]
+fn correct_programs_that_resemble_mistakes_get_no_warning() {
+    for program in [
+        "local votes = {} function messages.on.vote(from)
+           votes[from.position] = 1
+           if misc.size(votes) == job.total then for _, vote in ipairs(votes) do print(vote) end end
+         end",
+        "local store = require('splay.layer').new('store'):rpc(1) function store.serve.get() end
+         events.thread(function() rpc.call(job.me, 'store.get') end)",
+        "for _ = 0, job.total - 1 do print 'x' end",
+        "local n = 0 local function step() n = n + 1 return n end while step() < 3 do end",
+    ] {
+        let outcome =
+            splay(&Workspace::with(&format!("{PRELUDE} {program} events.run()")), &["check", "app.lua"]);
+        assert!(!outcome.ended(0).out.contains("warning["), "{program}");
+    }
+}
+
+#[test]
 fn a_command_line_that_does_not_fit_is_explained() {
     for (statement, options, text, is_expected) in [
         ("messages.every(1000, print)", "", "1000 seconds", true),

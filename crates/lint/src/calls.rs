@@ -93,6 +93,12 @@ impl Seeker<'_> {
         if name.is_empty() || name.starts_with(|c: char| c.is_ascii_digit()) || self.view.is_defined(name) {
             return;
         }
+        // A layer serves its functions as `LAYER.NAME`, without a global.
+        if text[end..].starts_with('.')
+            && self.view.program.libraries().any(|library| library == "splay.layer")
+        {
+            return;
+        }
         let hint = if self.view.facts.local_names.contains(name) {
             Some(format!("`{name}` is a local: a remote function has to be global"))
         } else {

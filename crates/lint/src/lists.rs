@@ -28,6 +28,8 @@ struct Precautions {
     tests_parity: bool,
     /// A node's position is compared with something.
     tests_position: bool,
+    /// A size is compared with something, as when a program waits until every node has answered.
+    tests_size: bool,
 }
 
 impl Precautions {
@@ -35,6 +37,7 @@ impl Precautions {
         let mut found = Precautions::default();
         each_expr(&view.chunk.body, |expr| match &expr.kind {
             ExprKind::Binary(Op::Equality | Op::Order, left, right) => {
+                found.tests_size |= is_size(view, left) || is_size(view, right);
                 found.tests_position |= view.types.of(left).is(POSITION);
                 if let (ExprKind::Local(local), Some(0.0 | 1.0)) = (&left.kind, right.number()) {
                     found.compared.insert(*local);
@@ -48,6 +51,16 @@ impl Precautions {
         });
         found
     }
+}
+
+fn is_size(view: &View<'_>, expr: &Expr) -> bool {
+    let expr = view.names.value(expr);
+    matches!(expr.kind, ExprKind::Length(_))
+        || view.text_of(expr).as_deref() == Some("job.total")
+        || expr
+            .call()
+            .and_then(|call| view.names.called_library_name(call))
+            .is_some_and(|name| name.ends_with(".size"))
 }
 
 pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
@@ -66,14 +79,14 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
                 findings.extend(zero_based_position(view, &precautions, list, index));
             }
         }
-        ExprKind::Length(table) => findings.extend(not_a_list(view, "#", table)),
+        ExprKind::Length(table) => findings.extend(not_a_list(view, &precautions, "#", table)),
         ExprKind::Call(call) => {
             let (Some(name), Some(list)) = (view.names.called_library_name(call), call.arguments.first())
             else {
                 return;
             };
             if LIST_FUNCTIONS.contains(&name.as_str()) {
-                findings.extend(not_a_list(view, name.trim_start_matches("splay."), list));
+                findings.extend(not_a_list(view, &precautions, name.trim_start_matches("splay."), list));
             }
             if let ("table.remove", [_, index]) | ("table.insert", [_, index, _]) =
                 (name.as_str(), &call.arguments[..])
@@ -150,7 +163,7 @@ fn is_random_fraction(view: &View<'_>, expr: &Expr) -> bool {
     }
 }
 
-fn not_a_list(view: &View<'_>, operation: &str, expr: &Expr) -> Option<Finding> {
+fn not_a_list(view: &View<'_>, precautions: &Precautions, operation: &str, expr: &Expr) -> Option<Finding> {
     let (value, subject) = (view.types.of(expr), view.subject(expr));
     if view.types.is_table(value, |table| table.starts_at_zero) {
         let message = format!(
@@ -168,7 +181,7 @@ fn not_a_list(view: &View<'_>, operation: &str, expr: &Expr) -> Option<Finding> 
     let has_gaps = |table: &Table| match operation {
         _ if table.is_sequence => false,
         "#" => table.keys.is(POSITION) || table.entries.is(BOOLEAN),
-        _ => operation == "ipairs" && table.keys.is(POSITION),
+        _ => operation == "ipairs" && table.keys.is(POSITION) && !precautions.tests_size,
     };
     let has_keys = view.types.tables(value).any(|table| table.key_types() != 0);
     if !has_keys
