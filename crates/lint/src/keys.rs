@@ -1,13 +1,20 @@
 //! Finds lookups that can never succeed, because nothing is ever stored under such a key.
 
+use std::collections::BTreeSet;
+
 use splay_engines::hints::python;
 use splay_model::similarity::most_similar;
 
-use crate::tree::{Expr, ExprKind, Item, each_index};
-use crate::types::{ANY_NUMBER, NODE_TABLE, NODE_VALUE, TEXT, Table, UNKNOWN, are_disjoint, describe};
+use crate::tree::{Expr, ExprKind, Item, StatKind, each_expr, each_index, each_stat};
+use crate::types::{ANY_NUMBER, COPY, NODE_TABLE, NODE_VALUE, TEXT, Table, UNKNOWN, are_disjoint, describe};
 use crate::{Finding, FindingKind, View, nodes};
 
 pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
+    each_stat(&view.chunk.body, |stat| {
+        if let StatKind::Local(_, values) = &stat.kind {
+            findings.extend(values.iter().filter_map(|value| variable_in_constructor(view, value)));
+        }
+    });
     each_index(&view.chunk.body, |object, key, is_target| {
         findings.extend(match (key.text(), is_target) {
             (Some(name), true) => variable_as_field(view, object, key, name),
@@ -41,7 +48,12 @@ fn unknown_field(view: &View<'_>, object: &Expr, key: &Expr, name: &str) -> Opti
         .or_else(|| fields().find(|field| name.len() > 2 && field.starts_with(name)))
         .map(|field| format!("did you mean `{field}`?"));
     let has_fields = view.types.tables(value).any(|table| !table.fields.is_empty());
-    let hint = similar.or_else(|| python::method(name).filter(|_| !has_fields).map(str::to_owned))?;
+    let sent = (value.is(COPY) && has_fields).then(|| {
+        let names: BTreeSet<&str> = fields().collect();
+        format!("its fields are `{}`", Vec::from_iter(names).join("`, `"))
+    });
+    let hint =
+        similar.or(sent).or_else(|| python::method(name).filter(|_| !has_fields).map(str::to_owned))?;
     let message = format!("{} never gets a field `{name}`, so this is nil", view.subject(object));
     Some(Finding::new(key.at, FindingKind::UnknownField, message, hint))
 }
@@ -49,12 +61,36 @@ fn unknown_field(view: &View<'_>, object: &Expr, key: &Expr, name: &str) -> Opti
 /// Finds `t.name = ...` where `t[name] = ...` was meant: the table is used as a dict, but that's the only key it ever gets.
 fn variable_as_field(view: &View<'_>, object: &Expr, key: &Expr, name: &str) -> Option<Finding> {
     let has_one_key = |table: &Table| {
-        !table.is_open && table.is_used_as_dict && table.keys.types == 0 && table.fields.len() == 1
+        let has_no_other_keys = !table.is_open && table.keys.types == 0;
+        table.is_used_as_dict && table.fields.len() == 1 && (has_no_other_keys || !is_local_read(view, name))
     };
     if !view.facts.local_names.contains(name) || !view.types.is_table(view.types.of(object), has_one_key) {
         return None;
     }
     Some(literal_key(view, object, key, name))
+}
+
+fn is_local_read(view: &View<'_>, name: &str) -> bool {
+    let mut is_read = false;
+    each_expr(&view.chunk.body, |expr| {
+        is_read |= matches!(expr.kind, ExprKind::Local(local) if view.chunk.locals[local].name == name);
+    });
+    is_read
+}
+
+/// Finds `t = { name = ... }` in a program that goes on to use `t[name]`, and never the string "name".
+fn variable_in_constructor(view: &View<'_>, table: &Expr) -> Option<Finding> {
+    let ExprKind::Table(items) = &table.kind else { return None };
+    let [Item::Named(name, _)] = &items[..] else { return None };
+    let (mut is_key, mut is_string) = (false, false);
+    each_index(&view.chunk.body, |object, key, _| {
+        is_key |= view.types.of(object).shares_table_with(view.types.of(table))
+            && view.text_of(key).as_ref() == Some(name);
+    });
+    each_expr(&view.chunk.body, |expr| is_string |= expr.text() == Some(name));
+    let message = format!("this uses the string \"{name}\" as the key, not the variable `{name}`");
+    (is_key && !is_string)
+        .then(|| Finding::new(table.at, FindingKind::WrongKey, message, format!("write `[{name}] = ...`")))
 }
 
 /// The finding for `t.name` in place of `t[name]`.

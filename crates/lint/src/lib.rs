@@ -128,6 +128,7 @@ codes! {
     Arguments "arguments" Warning "arguments that don't fit the function or the handler";
     CallResult "call-result" Warning "a result that doesn't exist, or one that is thrown away";
     Shadowed "shadowed" Warning "a `local` that hides the variable that it should assign";
+    Precedence "precedence" Warning "missing parentheses, as in `count or 0 + 1`";
     Output "output" Warning "`print` of a table's address, or of unfilled placeholders";
     BitOperator "bit-operator" Warning "`<<`, `&` and the like, which compute with 32 bits";
 }

@@ -31,6 +31,8 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
                 if is_list {
                     findings.extend(index_as_element(view, stat, table, variables, body));
                     findings.extend(removal(view, table, variables[0], body));
+                } else {
+                    findings.extend(sum_of_keys(view, stat, table, variables, body));
                 }
                 if iterator == "pairs" {
                     findings.extend(flag_as_member(view, stat, table, variables, body));
@@ -170,6 +172,24 @@ fn index_as_element(
     };
     let message = format!("`{name}` gets the indices 1, 2, 3 and so on, not the list's elements");
     (is_used && !is_index).then(|| Finding::new(stat.at, FindingKind::ForLoop, message, hint))
+}
+
+/// Finds `for count in pairs(counts) do total = total + count end`.
+fn sum_of_keys(
+    view: &View<'_>,
+    stat: &Stat,
+    table: &Expr,
+    variables: &[Local],
+    body: &[Stat],
+) -> Option<Finding> {
+    let ([key], [Stat { kind: StatKind::Assign(_, values), .. }]) = (variables, body) else { return None };
+    let is_sum = matches!(&values[0].kind, ExprKind::Binary(Op::Add, _, term) if term.is_local(*key));
+    let name = &view.chunk.locals[*key].name;
+    let holds_numbers = view.types.is_table(view.types.of(table), |table| table.values().may_be(ANY_NUMBER));
+    let hint = format!("the value comes second: `for _, {name} in pairs(t) do`");
+    (is_sum && holds_numbers && !INDEX_NAMES.contains(&name.as_str())).then(|| {
+        Finding::new(stat.at, FindingKind::ForLoop, "this adds up the table's keys, not its values", hint)
+    })
 }
 
 /// Finds `for _, member in pairs(set)`.

@@ -1,5 +1,5 @@
 //! Finds slips that leave a program running with a wrong result: a field or string that is misspelt in one place, a missing key
-//! that is compared with `false`, and swapped arguments.
+//! that is compared with `false`, missing parentheses, and swapped arguments.
 
 use std::collections::BTreeMap;
 
@@ -28,6 +28,7 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
         ExprKind::Binary(Op::Equality, left, right) => {
             findings.extend(capitalized(&strings, right).or_else(|| false_for_missing(view, left, right)));
         }
+        ExprKind::Binary(Op::Or, _, default) => findings.extend(missing_parentheses(default)),
         ExprKind::Call(call) => findings.extend(swapped_arguments(view, call)),
         _ => {}
     });
@@ -50,6 +51,15 @@ fn misspelt_update(view: &View<'_>, target: &Expr, value: &Expr) -> Option<Findi
     let message = format!("this creates a field `{name}`, which is never read");
     (!is_read).then(|| {
         Finding::new(key.at, FindingKind::UnknownField, message, format!("did you mean `{old_name}`?"))
+    })
+}
+
+/// Finds `count or 0 + 1`.
+fn missing_parentheses(default: &Expr) -> Option<Finding> {
+    let ExprKind::Binary(Op::Add | Op::Concat, left, _) = &default.kind else { return None };
+    let message = "`or` binds less tightly than `+` and `..`, so this only changes the default";
+    (left.number() == Some(0.0) || left.text() == Some("")).then(|| {
+        Finding::new(left.at, FindingKind::Precedence, message, "add parentheses: `(count or 0) + 1`")
     })
 }
 

@@ -91,6 +91,10 @@ const BY_MESSAGE: &[(&str, &str)] = &[
     ),
     ("expected, got function)", "a function needs `()` after its name to be called"),
     (
+        "(number expected, got nil)",
+        "a missing key or argument reads as nil; supply a default, as in `t[key] or 0`",
+    ),
+    (
         "(node expected, got nil)",
         "there's no such node; node lists run from 1 to `#nodes`, and the next position around a ring is `i % #nodes + 1`",
     ),
