@@ -7,7 +7,7 @@ local type, traceback = type, debug.traceback
 
 local M = {}
 
---- Calls a function and catches any error it raises. The function is allowed to wait.
+--- Calls a function and catches any error it raises. The function can safely block.
 ---
 --- `coxpcall.pcall(error, "no")  --> false, "no"`
 ---@async

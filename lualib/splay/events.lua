@@ -217,8 +217,9 @@ function M.periodic(period, f, force)
 end
 
 --- Calls a function in rounds that are synchronized across all instances. A round starts at every
---- multiple of `period` after the start of the job, matching the cycle-based simulation model used
---- in papers. Each call runs in a new thread and receives the round number, starting at 1.
+--- multiple of `period` after the start of the job, matching the cycle-based simulation model
+--- common in the literature. Each call runs in a new thread and receives the round number, starting
+--- at 1.
 ---
 --- ```lua
 --- local heard

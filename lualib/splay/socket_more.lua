@@ -51,8 +51,8 @@ local function unprotect(ok, ...)
   error(e, 0)
 end
 
---- Wraps `f` in a function that turns errors raised by `try` into `nil, "reason"`. `f` is allowed
---- to wait.
+--- Wraps `f` in a function that turns errors raised by `try` into `nil, "reason"`. `f` can safely
+--- call blocking functions.
 ---
 --- `socket.protect(function() socket.try(nil, "no") end)()  --> nil, "no"`
 ---@generic F: function

@@ -33,7 +33,7 @@ play_bounds() (
 )
 
 # Prints the first cell of each row, without the names of tables.
-bounds_rows() { sed -n '/^## Bounds/,/^## A/s/^| \([^|(]*\) [|(].*/\1/p' "$root/docs/reference/upkeep.md" | grep -vx resource; }
+bounds_rows() { sed -n '/^## Resource limits/,/^## Slow/s/^| \([^|(]*\) [|(].*/\1/p' "$root/docs/reference/upkeep.md" | grep -vx resource; }
 
 bounds_leave() {
   # shellcheck disable=SC2046 # One word for each process.

@@ -69,7 +69,7 @@ try_connections() {
   for descriptor in "${flood[@]}"; do exec {descriptor}>&-; done
 }
 
-try_connections_to_key_stores() {
+try_connections_to_key_value_stores() {
   mal_runs connections --etcd
   must_say ' 8 connections$' mal logs "$id"
 }

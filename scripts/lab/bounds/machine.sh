@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154,SC2034 # bounds.sh has the variables.
-# Attempts at the rows of the table "A machine".
+# Attempts at the rows of the table "Per-machine resources".
 
 # Together the files have more than the machine's disk.
 try_file_cache() {
