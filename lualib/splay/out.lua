@@ -41,7 +41,7 @@ function M.file(file_name)
 end
 
 --- Connects to a TCP server and returns a function that sends its argument as a line. The returned
---- function may also wait.
+--- function may block the calling thread.
 ---
 --- ```lua
 --- net.server(20210, function(s) print(s:receive()) end)

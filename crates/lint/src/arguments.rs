@@ -12,10 +12,12 @@ const SENDER_NAMES: [&str; 9] = ["", "from", "sender", "src", "source", "peer", 
 pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     each_expr(&view.chunk.body, |expr| {
         if let ExprKind::Call(call) = &expr.kind {
-            let checks = [own_call, keyword_arguments, sort_key, thread_arguments, remote_call];
+            let checks =
+                [own_call, keyword_arguments, sort_key, thread_arguments, remote_call, dot_as_pattern];
             findings.extend(checks.iter().find_map(|check| check(view, call)));
         }
     });
+    view.each_handler(|kind, handler| findings.extend(handler_with_colon(view, kind, handler)));
     for (kind, messages, handler) in view.types.handlers() {
         findings.extend(
             messages.arguments.and_then(|counts| handler_parameters(view, kind, counts, &handler.definition)),
@@ -112,6 +114,21 @@ fn remote_call(view: &View<'_>, call: &Call) -> Option<Finding> {
         .map(|timeout| Finding::new(timeout.at, FindingKind::Arguments, message, hint))
 }
 
+fn dot_as_pattern(_: &View<'_>, call: &Call) -> Option<Finding> {
+    let [pattern, replacement] = &call.arguments[..] else { return None };
+    let erases = call.method.as_ref()?.0 == "gsub" && replacement.text()?.trim().is_empty();
+    let message = "`gsub` takes a pattern, in which `.` matches every character";
+    (erases && pattern.text() == Some("."))
+        .then(|| Finding::new(pattern.at, FindingKind::Arguments, message, "write `%.` for a literal dot"))
+}
+
+fn handler_with_colon(view: &View<'_>, kind: &str, handler: &Function) -> Option<Finding> {
+    let message = "the colon adds a parameter `self`, which gets the sender";
+    let hint = format!("write `function messages.on.{kind}(from, ...)`");
+    (view.chunk.locals[*handler.parameters.first()?].name == "self")
+        .then(|| Finding::new(handler.at, FindingKind::Arguments, message, hint))
+}
+
 fn handler_parameters(
     view: &View<'_>,
     kind: &str,
@@ -121,10 +138,7 @@ fn handler_parameters(
     let (&sender, payload) = handler.parameters.split_first().filter(|_| !handler.is_vararg)?;
     let name = &view.chunk.locals[sender].name;
     let (message, hint) = if name == "self" {
-        (
-            "the colon adds a parameter `self`, which gets the sender".to_owned(),
-            format!("write `function messages.on.{kind}(from, ...)`"),
-        )
+        return None;
     } else if payload.len() > most {
         let unsent = &view.chunk.locals[payload[most]].name;
         let message =

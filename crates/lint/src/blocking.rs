@@ -44,7 +44,7 @@ impl Visitor for Seeker<'_> {
             StatKind::Repeat(body, condition) => (condition, body, false),
             _ => return walk_stat(self, stat),
         };
-        let is_spin = body.is_empty()
+        let is_spin = body.iter().all(|stat| only_sends(self.view, stat))
             && !matches!(condition.kind, ExprKind::Bool(_))
             && has_no_effect(self.view, condition);
         if self.is_busy(condition, body, goes_on) || is_spin {
@@ -87,12 +87,20 @@ impl Seeker<'_> {
     }
 }
 
+fn only_sends(view: &View<'_>, stat: &Stat) -> bool {
+    let StatKind::Call(Expr { kind: ExprKind::Call(call), .. }) = &stat.kind else { return false };
+    matches!(
+        view.names.called_library_name(call).as_deref(),
+        Some("splay.messages.send" | "splay.messages.broadcast")
+    ) && call.arguments.iter().all(|argument| has_no_effect(view, argument))
+}
+
 /// Whether an expression calls only functions that inspect tables, directly or through a function of the source.
 fn has_no_effect(view: &View<'_>, expr: &Expr) -> bool {
     let inspects = |call: &Call| {
         matches!(
             view.names.called_library_name(call).as_deref(),
-            Some("pairs" | "ipairs" | "next" | "splay.misc.size")
+            Some("pairs" | "ipairs" | "next" | "splay.misc.size" | "splay.messages.nodes")
         )
     };
     let is_private =

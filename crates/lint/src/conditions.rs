@@ -2,8 +2,10 @@
 
 use std::collections::HashSet;
 
-use crate::names::path;
-use crate::tree::{Call, Expr, ExprKind, Local, Op, Stat, StatKind, each_expr, each_part, each_stat};
+use crate::names::{path, root};
+use crate::tree::{
+    Call, Expr, ExprKind, Function, Local, Op, Stat, StatKind, each_expr, each_part, each_stat,
+};
 use crate::types::{
     ANY_NUMBER, BOOLEAN, COPY, FUNCTION, NIL, NODE_TABLE, NODE_VALUE, POSITION, TABLE, TEXT, are_disjoint,
     describe,
@@ -30,6 +32,11 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
         }
         ExprKind::Binary(Op::Equality, left, right) => findings.extend(never_equal(view, left, right)),
         _ => {}
+    });
+    view.each_handler(|_, handler| {
+        each_condition(&handler.body, |condition| {
+            findings.extend(endless_countdown(view, handler, condition))
+        });
     });
     each_condition(&view.chunk.body, |condition| {
         if !precautions.contains(&std::ptr::from_ref(condition)) {
@@ -127,6 +134,26 @@ fn always_true(view: &View<'_>, condition: &Expr) -> Option<Finding> {
     let message =
         format!("{} is {}, so it always counts as true", view.subject(condition), describe(value.types));
     Some(Finding::new(condition.at, FindingKind::AlwaysTrue, message, hint))
+}
+
+/// Finds `if ttl then` in a handler that passes on `ttl - 1`, and never compares it.
+fn endless_countdown(view: &View<'_>, handler: &Function, condition: &Expr) -> Option<Finding> {
+    let counter =
+        path(condition).filter(|_| root(condition).is_some_and(|one| handler.parameters.contains(&one)))?;
+    let is_counter = |expr: &Expr| path(expr).as_ref() == Some(&counter);
+    let (mut is_lowered, mut is_compared) = (false, false);
+    each_expr(&handler.body, |expr| match &expr.kind {
+        ExprKind::Binary(Op::Arithmetic, left, right) => {
+            is_lowered |= is_counter(left) && right.number() == Some(1.0)
+        }
+        ExprKind::Binary(Op::Equality | Op::Order, left, right) => {
+            is_compared |= is_counter(left) || is_counter(right)
+        }
+        _ => {}
+    });
+    let message = format!("{} is counted down, but even 0 counts as true", view.subject(condition));
+    (is_lowered && !is_compared && always_true(view, condition).is_none())
+        .then(|| Finding::new(condition.at, FindingKind::AlwaysTrue, message, "compare it instead: `x > 0`"))
 }
 
 fn never_equal(view: &View<'_>, left: &Expr, right: &Expr) -> Option<Finding> {

@@ -58,16 +58,29 @@ fn unknown_field(view: &View<'_>, object: &Expr, key: &Expr, name: &str) -> Opti
     Some(Finding::new(key.at, FindingKind::UnknownField, message, hint))
 }
 
-/// Finds `t.name = ...` where `t[name] = ...` was meant: the table is used as a dict, but that's the only key it ever gets.
+/// Finds `t.name = ...` where `t[name] = ...` was meant: the table is used as a dict, and that's its only literal key.
 fn variable_as_field(view: &View<'_>, object: &Expr, key: &Expr, name: &str) -> Option<Finding> {
     let has_one_key = |table: &Table| {
         let has_no_other_keys = !table.is_open && table.keys.types == 0;
-        table.is_used_as_dict && table.fields.len() == 1 && (has_no_other_keys || !is_local_read(view, name))
+        let is_stray =
+            || table.keys.may_be(TEXT) && view.is_whole_program() && !is_field_read(view, object, name);
+        table.fields.len() == 1
+            && (table.is_used_as_dict && (has_no_other_keys || !is_local_read(view, name)) || is_stray())
     };
     if !view.facts.local_names.contains(name) || !view.types.is_table(view.types.of(object), has_one_key) {
         return None;
     }
     Some(literal_key(view, object, key, name))
+}
+
+fn is_field_read(view: &View<'_>, table: &Expr, name: &str) -> bool {
+    let mut is_read = false;
+    each_index(&view.chunk.body, |object, key, is_target| {
+        let object = view.types.of(object);
+        let may_be_it = object.may_be(UNKNOWN) || object.shares_table_with(view.types.of(table));
+        is_read |= !is_target && key.text() == Some(name) && may_be_it;
+    });
+    is_read
 }
 
 fn is_local_read(view: &View<'_>, name: &str) -> bool {

@@ -145,7 +145,7 @@ fn index_as_element(
     let (mut is_used, mut is_index) =
         (false, name.to_lowercase().split('_').any(|part| INDEX_NAMES.contains(&part)));
     each_expr(body, |expr| is_used |= expr.is_local(variables[0]));
-    each_index(body, |_, key, _| is_index |= key.is_local(variables[0]));
+    each_index(body, |_, key, _| is_index |= key.is_local(variables[0]) && list.call().is_none());
     let hint = match *variables {
         [_] => format!("the element comes second: `for _, {name} in ipairs(list) do`"),
         [_, element]

@@ -57,7 +57,12 @@ fn address(view: &View<'_>, expr: &Expr) -> Option<Finding> {
     view.types.is_table(view.types.of(expr), |table| !table.is_open).then(|| {
         let message =
             format!("{} is a table, so this prints its address rather than its contents", view.subject(expr));
-        Finding::new(expr.at, FindingKind::Output, message, "format it with `misc.stringify`")
+        Finding::new(
+            expr.at,
+            FindingKind::Output,
+            message,
+            "print its contents with `require(\"splay.utils\").print_r(t)`",
+        )
     })
 }
 

@@ -10,7 +10,7 @@ pub fn global(name: &str) -> Option<&'static str> {
         "enumerate" => "write `for i, x in ipairs(list) do`",
         "zip" => "write `for i = 1, #a do`, and use `a[i]` and `b[i]`",
         "reversed" => "to walk a list backwards, write `for i = #list, 1, -1 do`",
-        "str" | "repr" => "use `tostring(x)`, or `misc.stringify(t)` for a table",
+        "str" | "repr" => "use `tostring(x)`; print a table with `require(\"splay.utils\").print_r(t)`",
         "int" | "float" | "round" => "use `tonumber(s)` to parse a string, and `math.floor(x)` to round down",
         "list" | "dict" | "set" | "tuple" | "deque" | "defaultdict" | "Counter" => {
             "a table, `{}`, serves as a list, dict or set"

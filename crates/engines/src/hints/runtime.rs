@@ -82,7 +82,7 @@ const BY_MESSAGE: &[(&str, &str)] = &[
     ("to 'min' (number expected, got table)", "spread the list into arguments: `math.min(unpack(list))`"),
     (
         "in table for 'concat'",
-        "`table.concat` only joins strings and numbers; `misc.stringify(t)` formats any table",
+        "`table.concat` only joins strings and numbers; `require(\"splay.utils\").print_r(t)` prints any table",
     ),
     ("to 'every' (number expected, got function)", "the period comes first: `messages.every(seconds, f)`"),
     (
@@ -199,7 +199,7 @@ impl<'a> Attempt<'a> {
                 "lists start at 1, and a missing element or key reads as nil; supply a default with `(t[key] or 0)`"
             }
             ("concatenate", "table") => {
-                "`..` only joins strings and numbers; format a table with `misc.stringify(t)`"
+                "`..` only joins strings and numbers; print a table with `require(\"splay.utils\").print_r(t)`"
             }
             ("concatenate", "boolean") => {
                 "`..` only joins strings and numbers; convert the value with `tostring`"
