@@ -7,6 +7,7 @@ mod blocking;
 mod calls;
 mod checks;
 mod conditions;
+mod copies;
 mod facts;
 mod globals;
 mod holes;
@@ -268,6 +269,7 @@ impl Source {
             printing::check,
             slips::check,
             checks::check,
+            copies::check,
         ] {
             check(&view, &mut findings);
         }

@@ -1,5 +1,5 @@
 //! Finds slips that leave a program running with a wrong result: a field or string that is misspelt in one place, a missing key
-//! that is compared with `false`, missing parentheses, and swapped arguments.
+//! that is compared with `false`, missing parentheses, the wrong clock, and swapped arguments.
 
 use std::collections::BTreeMap;
 
@@ -13,6 +13,7 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     if !view.is_whole_program() {
         return;
     }
+    findings.extend(coarse_clock(view));
     let mut strings: BTreeMap<String, usize> = BTreeMap::new();
     each_expr(&view.chunk.body, |expr| {
         if let ExprKind::Text(text) = &expr.kind {
@@ -52,6 +53,27 @@ fn misspelt_update(view: &View<'_>, target: &Expr, value: &Expr) -> Option<Findi
     (!is_read).then(|| {
         Finding::new(key.at, FindingKind::UnknownField, message, format!("did you mean `{old_name}`?"))
     })
+}
+
+/// Finds `os.time() - start` in a program that converts times to milliseconds.
+fn coarse_clock(view: &View<'_>) -> Option<Finding> {
+    let (mut measured_at, mut has_milliseconds) = (None, false);
+    each_expr(&view.chunk.body, |expr| {
+        let ExprKind::Binary(Op::Arithmetic, left, right) = &expr.kind else { return };
+        has_milliseconds |= left.number() == Some(1000.0) || right.number() == Some(1000.0);
+        let called = left.call().and_then(|call| view.names.called_library_name(call));
+        if called.as_deref() == Some("os.time") && right.number().is_none() {
+            measured_at.get_or_insert(left.at);
+        }
+    });
+    let at =
+        measured_at.filter(|_| has_milliseconds && view.facts.first_use("splay.misc", "time").is_none())?;
+    Some(Finding::new(
+        at,
+        FindingKind::CallResult,
+        "`os.time` only counts whole seconds",
+        "measure with `misc.time`",
+    ))
 }
 
 /// Finds `count or 0 + 1`.
