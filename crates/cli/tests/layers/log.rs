@@ -88,7 +88,11 @@ fn the_bench_rejects_a_single_server_without_failover() {
     assert!(outcome.err.contains("treats the busiest as the leader"), "{outcome:#?}");
     sim(&workspace, "-n6 -- replicas=3").ended(1);
 
-    for (claim, reason) in [("== 3", "`is_leader()` returns true after"), ("~= 2", "no answer after")] {
+    for (claim, reason) in [
+        ("== (misc.time() - job.started < 5 and 2 or 3)", "`is_leader()` returns true after"),
+        ("== (misc.time() - job.started < 15 and 3 or 4)", "no answer after the crash of replica 2"),
+        ("~= 2", "no answer after"),
+    ] {
         let lie = format!("function self.is_leader() return job.position {claim} end self:set_ready()");
         workspace.write("single.lua", &read("tests/layers/log/single.lua").replace("self:set_ready()", &lie));
         assert!(sim(&workspace, "-n6").ended(1).out.contains(reason), "{claim}");
