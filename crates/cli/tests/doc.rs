@@ -71,7 +71,7 @@ fn a_function_is_shown_whole() {
         "\n  since 0.1\n",
         "It may wait",
         "\nParameters\n  event: any",
-        "timeout?: number  seconds",
+        "timeout?: number  maximum time to wait, in seconds",
         "\nReturns\n",
         "false, \"timeout\"",
     ] {

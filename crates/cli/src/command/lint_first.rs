@@ -45,7 +45,7 @@ impl Extent {
         let is_given = |id: &str| options.value_source(id) == Some(ValueSource::CommandLine);
         Extent {
             has_default_size: !["instances", "groups", "churn"].into_iter().any(is_given),
-            time_limit: options.get_one("time_limit").copied(),
+            time_limit: options.get_one("time_limit").copied().filter(|_| is_given("time_limit")),
             arguments: options.get_many("arguments").into_iter().flatten().cloned().collect(),
         }
     }
