@@ -31,8 +31,9 @@ events.run(function()
     store:exec("fast", "counter", "add")
     slowly(store)
   end
-  events.sleep(2)
+  store:exec("finished", "counter", "add")
   if job.position == 1 then
+    repeat events.sleep(2) until store:map_get_val("finished", "count") == tostring(job.total)
     local slow = tonumber((store:map_get_val("slow", "count")))
     print("with a handler: " .. store:map_get_val("fast", "count"))
     print("with two calls: " .. (slow < 100 and "some are lost" or slow))
