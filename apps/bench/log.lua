@@ -37,7 +37,7 @@ local history = check.history("map", "map")
 local is_finished = false -- all clients of this node have their last answer
 local sent_bytes, recent_bytes = 0, 0 -- at the end of the load
 local crashed -- the position of the replica that the bench has stopped
-local has_led, has_taken_over -- this replica has led at some time; since the crash
+local has_taken_over -- this replica has led since the crash
 local needs_successor -- the judge has crashed a replica that claimed to lead
 local count_at_crash -- the commands that this replica had applied when it was stopped
 local judge_position, judge_thread -- node 1 judges, unless it has to exit
@@ -48,7 +48,6 @@ local function warn(text) (layer.find "bench" or layer.new "bench"):warn(text) e
 local function is_leader() return type(log.is_leader) == "function" and log:is_leader() end
 
 local function apply(...)
-  has_led = has_led or is_leader()
   has_taken_over = has_taken_over or crashed and is_leader()
   return service.apply(...)
 end
@@ -169,16 +168,18 @@ local function crash(position, is_timely)
   end)
 end
 
--- Returns a node that has never claimed to lead, but sends more than twice as much as any that has.
+-- Returns a node that doesn't claim to lead, but sends over twice as much as any other replica,
+-- both overall and lately. A former or rotating leader only does one or the other.
 local function find_hidden_server(reports)
-  local most, found = 0, nil
-  for _, other in pairs(reports) do
-    if other and (other.is_leader or other.has_led) then most = math.max(most, 2 * other.bytes) end
+  for position, own in pairs(reports) do
+    local dominates = own and not own.is_leader
+    for replica = 1, p.replicas do
+      local other = reports[replica]
+      dominates = dominates and (replica == position
+        or own.bytes > 2 * other.bytes and own.total_bytes > 2 * other.total_bytes)
+    end
+    if dominates then return position end
   end
-  for position, other in pairs(reports) do
-    if other and other.bytes > most then most, found = other.bytes, position end
-  end
-  return found
 end
 
 local function choose_victim(reports)
@@ -229,7 +230,8 @@ local function report()
   local count, digest = service.progress()
   return {
     is_finished = is_finished, count = count, digest = digest, bytes = recent_bytes,
-    is_leader = is_leader() and true or false, has_led = has_led, has_taken_over = has_taken_over,
+    is_leader = is_leader() and true or false, has_taken_over = has_taken_over,
+    total_bytes = sent_bytes,
   }
 end
 

@@ -88,14 +88,16 @@ fn the_bench_rejects_a_single_server_without_failover() {
     assert!(outcome.err.contains("treats the busiest as the leader"), "{outcome:#?}");
     sim(&workspace, "-n6 -- replicas=3").ended(1);
 
-    for (claim, reason) in [
-        ("== (misc.time() - job.started < 5 and 2 or 3)", "`is_leader()` returns true after"),
-        ("== (misc.time() - job.started < 15 and 3 or 4)", "no answer after the crash of replica 2"),
-        ("~= 2", "no answer after"),
-    ] {
-        let lie = format!("function self.is_leader() return job.position {claim} end self:set_ready()");
+    for claim in ["== 3", "~= 2", "== (age < 5 and 2 or age < 15 and 3 or 4)"] {
+        let lie = format!(
+            "function self.is_leader() local age = misc.time() - job.started return job.position {claim} end
+             self:set_ready()"
+        );
         workspace.write("single.lua", &read("tests/layers/log/single.lua").replace("self:set_ready()", &lie));
-        assert!(sim(&workspace, "-n6").ended(1).out.contains(reason), "{claim}");
+        assert!(
+            sim(&workspace, "-n6").ended(1).out.contains("no answer after the crash of replica 2"),
+            "{claim}"
+        );
     }
 
     // Stopping its layer doesn't stop a server that uses plain remote calls, on the judge's node or another.
@@ -108,6 +110,20 @@ fn the_bench_rejects_a_single_server_without_failover() {
         let outcome = sim(&workspace, "-n6").ended(1);
         assert!(outcome.out.contains(&format!("after the crash of replica {server}")), "{outcome:#?}");
     }
+}
+
+#[test]
+fn the_bench_expects_a_successor_to_the_leader() {
+    let workspace = bench("own");
+    workspace.write(
+        "own.lua",
+        "return { start = function(settings)
+           local log = require('pbft').start(settings)
+           function log.is_leader() return job.position == 1 end
+           return log
+         end }",
+    );
+    assert!(sim(&workspace, "-n6 -- seconds=2").ended(1).out.contains("`is_leader()` returns true after"));
 }
 
 #[test]
