@@ -312,11 +312,11 @@ fn prepare(stack: Stack, call: &[u8], offered: Option<&[u8]>, origin: Origin) ->
         stack.remove(2);
         return Ok(Prepared::Run(values - 1));
     }
+    if stack.is_nil(-1) && !name.is_empty() && identifier_length(name) == name.len() {
+        stack.context().warn_of_unknown_remote_name(name, values > 1);
+    }
     if values > 1 {
         return Err(format!("calling a variable with parameters: {}", name.escape_ascii()));
-    }
-    if stack.is_nil(-1) && !name.is_empty() && identifier_length(name) == name.len() {
-        stack.context().warn_of_unknown_remote_name(name);
     }
     let mut results = Vec::new();
     let top = stack.top();
