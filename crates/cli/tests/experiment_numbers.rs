@@ -170,6 +170,7 @@ pub const LOAD: &str = "for step = 0, 19 do
   events.sleep(100)";
 
 #[test]
+#[ignore = "full tier: slow"]
 fn latency_runs_against_throughput_after_the_warm_up() {
     let keys = "seeds = '1-2'\nfor = '10s'\nwarm_up = '2s'\narguments.n = [4, 1]\nplot = [\
                 { x = 'latency.rate', y = 'latency', along = 'n' }, { x = 'n', y = 'slowest' }, \

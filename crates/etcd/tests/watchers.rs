@@ -61,6 +61,7 @@ fn a_connection_goes_on_after_each_event() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_thousand_watchers_get_the_same_event() {
     let ours = ours();
     let mut streams: Vec<_> = (0..1000).map(|_| connect(&ours.address)).collect();

@@ -56,6 +56,13 @@ fn escapes_are_contained() {
 }
 
 #[test]
+fn the_native_modules_of_the_original_splay_are_available() {
+    let program = "for _, name in ipairs { 'splay.data_bits_core', 'splay.misc_core' } do print(type(require(name))) end";
+    let lines = Stage::new().run(&[program]);
+    assert_eq!(lines.iter().filter(|line| *line == "1 table").count(), 2, "{lines:?}");
+}
+
+#[test]
 #[ignore = "full tier: runs in real time"]
 fn exhaustion_is_contained() {
     contained(EXHAUSTING);

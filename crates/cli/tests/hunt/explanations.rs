@@ -330,6 +330,7 @@ fn a_message_to_a_crashed_node_is_lost() {
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn a_deadline_within_the_backoff_of_tcp_has_a_hint() {
     let violation = hunt(ITEMS, "from 0.9s to 4.4s drop from {1} to {3}", &["links"]);
     assert!(violation["explanation"].to_string().contains("too short for TCP"), "{violation:#}");

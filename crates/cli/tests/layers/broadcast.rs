@@ -125,6 +125,7 @@ fn plumtree_keeps_a_value_until_it_has_a_neighbour() {
 
 /// No timeout expires, so each value has to arrive along the tree, which the slow links cause to be optimized.
 #[test]
+#[ignore = "full tier: slow"]
 fn plumtree_keeps_delivering_while_its_tree_changes() {
     let workspace = Workspace::with(
         "require 'splay.base'

@@ -220,6 +220,7 @@ fn floyd_warshall<T: Copy + Default + PartialOrd>(
 }
 
 #[test]
+#[ignore = "full tier: slow"]
 fn routes_are_the_shortest_and_break_ties_by_one_rule() {
     for seed in 0..300 {
         let graph = if seed % 2 == 0 { random_graph(seed) } else { random_directed_graph(seed) };

@@ -37,7 +37,8 @@ use crate::vm::{Builtins, Ctx, NativeFunction, NativeModule, Stack};
 pub use rpc::Burst;
 
 pub(crate) const BUILTINS: Builtins = Builtins {
-    modules: MODULES,
+    // No unit test opens a module. Leaving them out spares the test build from optimizing most of this crate a second time.
+    modules: if cfg!(test) { &[] } else { MODULES },
     common_modules: &COMMON_MODULES,
     install,
     install_own: base::install_own,

@@ -395,13 +395,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn permitted_native_modules_exist() {
-        for name in PERMITTED_NATIVE_MODULES {
-            assert!(super::super::MODULES.iter().any(|module| module.name == *name), "{name}");
-        }
-    }
-
-    #[test]
     fn own_modules_stay_in_their_folder() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../lualib/splay");
         for name in ["", ".", "..", "../json", "a..b", "/etc/passwd", "meta/globals", ".log", "log.", "log\0"]
