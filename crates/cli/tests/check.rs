@@ -28,8 +28,8 @@ fn every_file_has_the_findings_written_beside_it() {
             let outcome = check(&folder, &[name.file_name().unwrap().to_str().unwrap()]);
             let text = std::fs::read_to_string(&expected).unwrap();
             assert_eq!(outcome.out, text, "{}: {}", expected.display(), outcome.err);
-            let found = !text.ends_with("nothing found\n");
-            outcome.ended(i32::from(found));
+            let fails = [": error[", ": warning[", ": note["].iter().any(|level| text.contains(level));
+            outcome.ended(i32::from(fails));
             compared += 1;
         }
     }
@@ -46,7 +46,7 @@ fn every_kind_of_finding_has_a_file() {
         .filter(|path| path.extension().is_some_and(|extension| extension == "txt"))
         .map(|path| std::fs::read_to_string(path).unwrap())
         .collect();
-    assert_eq!(listed.lines().count(), 32, "{listed}");
+    assert_eq!(listed.lines().count(), 34, "{listed}");
     for line in listed.lines() {
         let code = line.split_whitespace().next().unwrap();
         assert!(all.contains(&format!("[{code}]")), "{code}");

@@ -1,7 +1,7 @@
 //! Makes the mistakes that a newcomer from Python makes, and checks that a plain run names their causes.
 //!
 //! In the files in `tests/mistakes/`, each case is a line `== TEXT` followed by a program. TEXT has to appear in a warning or a
-//! hint.
+//! hint, either of the run itself or of the `splay check` that the run recommends.
 
 use std::path::Path;
 
@@ -19,19 +19,25 @@ fn splay(workspace: &Workspace, words: &[&str]) -> Outcome {
     Outcome::of(workspace.splay(words))
 }
 
-fn assert_causes_are_named(file: &str) {
-    let cases =
-        std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/mistakes").join(file))
-            .unwrap();
-    let cases: Vec<(&str, &str)> =
-        cases.split("\n== ").skip(1).map(|case| case.split_once('\n').unwrap()).collect();
+fn read_cases(file: &str) -> Vec<(String, String)> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/mistakes").join(file);
+    let text = std::fs::read_to_string(path).unwrap();
+    let cases = text.split("\n== ").skip(1).map(|case| case.split_once('\n').unwrap());
+    let cases: Vec<_> = cases.map(|(title, program)| (title.to_owned(), program.to_owned())).collect();
     assert!(cases.len() >= 10, "{} cases in {file}", cases.len());
+    cases
+}
+
+fn assert_causes_are_named(file: &str) {
     let mut unexplained = String::new();
-    for (cause, program) in cases {
+    for (cause, program) in read_cases(file) {
         let workspace = Workspace::with(&format!("{PRELUDE}\n{program}"));
-        let err = splay(&workspace, &["sim", "app.lua", "-n", "3", "--for", "5s"]).err;
+        let mut err = splay(&workspace, &["sim", "app.lua", "-n", "3", "--for", "5s"]).err;
         let is_explanation = |line: &&str| line.contains("warning: ") || line.contains("hint: ");
-        if !err.lines().filter(is_explanation).any(|line| line.contains(cause)) {
+        if err.contains("note: possible mistake at app.lua:") {
+            err += &splay(&workspace, &["check", "app.lua"]).out.replace("]: ", "] warning: ");
+        }
+        if !err.lines().filter(is_explanation).any(|line| line.contains(&cause)) {
             unexplained += &format!("== {cause}\n{program}\n{err}\n");
         }
     }
@@ -120,7 +126,12 @@ fn a_missing_remote_function_is_named_but_a_nil_variable_is_not() {
         )
     };
     let stderr = |name: &str| splay(&Workspace::with(&program(name)), &["sim", "app.lua"]).ended(0).err;
-    assert!(stderr("'get_' .. 'total'").contains("warning: a remote call to `get_total` returned nothing"));
+    for call in ["'get_' .. 'total'", "'get_' .. 'total', 7"] {
+        assert!(
+            stderr(call).contains("warning: a remote call to `get_total` found no global function"),
+            "{call}"
+        );
+    }
     assert!(!stderr("'leader'").contains("warning"));
 }
 
@@ -145,8 +156,31 @@ fn correct_programs_that_resemble_mistakes_get_no_warning() {
     ] {
         let outcome =
             splay(&Workspace::with(&format!("{PRELUDE} {program} events.run()")), &["check", "app.lua"]);
-        assert!(!outcome.ended(0).out.contains("warning["), "{program}");
+        assert_eq!(outcome.ended(0).out, "1 file: nothing found\n", "{program}");
     }
+}
+
+/// A program in `lookalikes.txt` proves itself correct by running to its end.
+#[test]
+#[ignore = "full tier: slow"]
+fn a_correct_program_gets_at_most_one_note() {
+    for (name, program) in read_cases("lookalikes.txt") {
+        let workspace = Workspace::with(&format!("{PRELUDE}\n{program}"));
+        let err = splay(&workspace, &["sim", "app.lua", "-n", "3", "--for", "5s"]).ended(0).err;
+        assert!(!err.contains("warning") && err.matches("note:").count() <= 1, "{name}: {err}");
+    }
+}
+
+#[test]
+fn suspicious_code_gets_a_single_note_and_passes_the_linter() {
+    let workspace = Workspace::with("for _ = 0, 3 do print 'x' end\nlocal majority = job.total / 2 + 1\n");
+    let err = splay(&workspace, &["sim", "app.lua"]).ended(0).err;
+    let note = err.lines().next().unwrap();
+    assert!(note.starts_with("splay: note: possible mistake at app.lua:1: a `for` loop includes"), "{err}");
+    assert!(note.ends_with("`splay check app.lua` explains this and 1 more"), "{err}");
+    assert_eq!(workspace.summary()["warnings"], serde_json::json!([]));
+    let out = splay(&workspace, &["check", "app.lua"]).ended(0).out;
+    assert!(out.contains("suspicious[for-loop]") && out.contains("suspicious[fraction]"), "{out}");
 }
 
 #[test]
@@ -157,6 +191,10 @@ fn a_command_line_that_does_not_fit_is_explained() {
         ("messages.every(600, print)", "", "600 seconds", false),
         ("print(tonumber(arg[1]) or 3)", "-- timeout=10", "not a number", true),
         ("print(tonumber(arg[1]) or 3)", "-- 10 other=1", "not a number", false),
+        ("print(misc.time() - misc.time() > 2000)", "", "2000 seconds", true),
+        ("print(misc.time() - misc.time() > 2)", "", "seconds", false),
+        ("", "--loss 1", "drops every packet", true),
+        ("", "--loss 100%", "drops every packet", false),
         ("", "--faults at 0s crash node 1", "in quotes", true),
     ] {
         let workspace = Workspace::with(&format!("{PRELUDE} {statement} events.run(events.exit)"));

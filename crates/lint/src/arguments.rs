@@ -2,6 +2,7 @@
 //! fills in missing ones with nil.
 
 use crate::calls::is_remote_call;
+use crate::conditions::tested_expressions;
 use crate::tree::{Call, Expr, ExprKind, Function, Item, Local, each_expr};
 use crate::types::{ANY_NUMBER, ANY_TABLE, UNKNOWN};
 use crate::{Finding, FindingKind, View};
@@ -56,7 +57,8 @@ fn own_call(view: &View<'_>, call: &Call) -> Option<Finding> {
             "Lua silently drops the extra ones",
         )
     };
-    Some(Finding::new(call.callee.at, FindingKind::Arguments, message, hint))
+    // Extra arguments are harmless, and `self` can be the name of an ordinary parameter.
+    Some(Finding::new(call.callee.at, FindingKind::Arguments, message, hint).certain_if(given < parameters))
 }
 
 fn keyword_arguments(view: &View<'_>, call: &Call) -> Option<Finding> {
@@ -65,7 +67,7 @@ fn keyword_arguments(view: &View<'_>, call: &Call) -> Option<Finding> {
     let is_parameter = |item: &Item| matches!(item, Item::Named(name, _) if parameters.iter().any(|one| view.chunk.locals[*one].name == *name));
     let message = "Lua has no keyword arguments, so the first parameter gets this whole table";
     (!items.is_empty() && items.iter().all(is_parameter))
-        .then(|| Finding::new(*at, FindingKind::Arguments, message, "pass the values in order"))
+        .then(|| Finding::new(*at, FindingKind::Arguments, message, "pass the values in order").suspicious())
 }
 
 fn thread_arguments(view: &View<'_>, call: &Call) -> Option<Finding> {
@@ -109,9 +111,9 @@ fn remote_call(view: &View<'_>, call: &Call) -> Option<Finding> {
     let function = &view.types.function_numbered(*view.names.functions(&global).first()?)?.definition;
     let message = format!("this is the call's timeout, so `{name}` gets no arguments");
     let hint = format!("put the arguments in a table with the name: `{{ \"{name}\", ... }}`");
-    rest.first()
-        .filter(|_| !function.parameters.is_empty())
-        .map(|timeout| Finding::new(timeout.at, FindingKind::Arguments, message, hint))
+    let timeout = rest.first().filter(|_| !function.parameters.is_empty())?;
+    let may_be_timeout = rest.len() == 1 && view.types.of(timeout).may_be(ANY_NUMBER | UNKNOWN);
+    Some(Finding::new(timeout.at, FindingKind::Arguments, message, hint).certain_if(!may_be_timeout))
 }
 
 fn dot_as_pattern(_: &View<'_>, call: &Call) -> Option<Finding> {
@@ -137,26 +139,27 @@ fn handler_parameters(
 ) -> Option<Finding> {
     let (&sender, payload) = handler.parameters.split_first().filter(|_| !handler.is_vararg)?;
     let name = &view.chunk.locals[sender].name;
-    let (message, hint) = if name == "self" {
+    if name == "self" {
         return None;
-    } else if payload.len() > most {
-        let unsent = &view.chunk.locals[payload[most]].name;
+    }
+    if let Some(&unsent) = payload.get(most) {
+        let tested = tested_expressions(&handler.body);
+        let mut is_optional = false;
+        each_expr(&handler.body, |expr| {
+            is_optional |= expr.is_local(unsent) && tested.contains(&std::ptr::from_ref(expr));
+        });
+        let unsent = &view.chunk.locals[unsent].name;
         let message =
             format!("`{unsent}` is always nil, because `{kind}` messages carry {}", counted(most, "value"));
-        (
-            message,
-            "a handler gets the sender, followed by the arguments after the kind in `messages.send`"
-                .to_owned(),
-        )
-    } else if payload.len() < fewest && !is_used_as_sender(view, sender, handler) {
-        (
-            format!("`{name}` gets the message's sender, not its first value"),
-            format!("add a parameter in front: `function messages.on.{kind}(from, {name}, ...)`"),
-        )
-    } else {
-        return None;
-    };
-    Some(Finding::new(handler.at, FindingKind::Arguments, message, hint))
+        let hint = "a handler gets the sender, followed by the arguments after the kind in `messages.send`";
+        return Some(
+            Finding::new(handler.at, FindingKind::Arguments, message, hint).certain_if(!is_optional),
+        );
+    }
+    let message = format!("`{name}` gets the message's sender, not its first value");
+    let hint = format!("add a parameter in front: `function messages.on.{kind}(from, {name}, ...)`");
+    (payload.len() < fewest && !is_used_as_sender(view, sender, handler))
+        .then(|| Finding::new(handler.at, FindingKind::Arguments, message, hint).suspicious())
 }
 
 fn is_used_as_sender(view: &View<'_>, parameter: Local, handler: &Function) -> bool {

@@ -28,12 +28,12 @@ impl Visitor for Seeker<'_> {
             } else {
                 "do it outside of the application; in the sandbox this function is missing"
             };
-            self.findings.push(Finding {
-                at: expr.at,
-                code: FindingKind::Blocks,
-                message: format!("`{module}.{name}` stops all threads, of all instances of the worker"),
-                hint: Some(hint.to_owned()),
-            });
+            self.findings.push(Finding::new(
+                expr.at,
+                FindingKind::Blocks,
+                format!("`{module}.{name}` stops all threads, of all instances of the worker"),
+                hint,
+            ));
         }
         walk_expr(self, expr);
     }
@@ -48,13 +48,12 @@ impl Visitor for Seeker<'_> {
             && !matches!(condition.kind, ExprKind::Bool(_))
             && has_no_effect(self.view, condition);
         if self.is_busy(condition, body, goes_on) || is_spin {
-            self.findings.push(Finding {
-                at: stat.at,
-                code: FindingKind::BusyLoop,
-                message: "nothing in this loop waits or leaves it: no other thread ever runs meanwhile"
-                    .to_owned(),
-                hint: Some("call `events.sleep` or `events.yield` in it, or wait for an event".to_owned()),
-            });
+            self.findings.push(Finding::new(
+                stat.at,
+                FindingKind::BusyLoop,
+                "nothing in this loop waits or leaves it: no other thread ever runs meanwhile",
+                "call `events.sleep` or `events.yield` in it, or wait for an event",
+            ));
         }
         walk_stat(self, stat);
     }
@@ -76,7 +75,7 @@ impl Seeker<'_> {
         match &condition.bare().kind {
             ExprKind::Bool(value) => *value == goes_on,
             ExprKind::Number(_) | ExprKind::Text(_) => goes_on,
-            _ if properties.clock => true,
+            _ if properties.clock => properties.read.iter().all(|name| !inside.contains(name)),
             // The condition has only plain variables that the loop does not change.
             _ => {
                 !properties.complex

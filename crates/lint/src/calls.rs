@@ -64,32 +64,36 @@ impl Seeker<'_> {
         // A thread may load a module.
         let main = self.depth == 0 && !self.view.facts.returns;
         if main && module.canonical() == "splay.events" && THREADS_ONLY.contains(&function.as_str()) {
-            self.findings.push(Finding {
-                at: call.callee.at,
-                code: FindingKind::WaitOutside,
-                message: format!(
-                    "`events.{function}` raises an error in the main chunk, which is not a thread"
-                ),
-                hint: Some("put it into `events.run(function() ... end)`".to_owned()),
-            });
+            self.findings.push(Finding::new(
+                call.callee.at,
+                FindingKind::WaitOutside,
+                format!("`events.{function}` raises an error in the main chunk, which is not a thread"),
+                "put it into `events.run(function() ... end)`",
+            ));
         }
-        let Some(named) = remote_name(self.view, call).filter(|_| !self.view.program.is_dynamic()) else {
+        if !is_remote_call(self.view, call) || self.view.program.is_dynamic() {
             return;
-        };
-        let text = named.text().unwrap_or_default();
+        }
+        let named = remote_name(self.view, call);
+        let text = named.and_then(Expr::text).unwrap_or_default();
         let end = text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len());
         let name = &text[..end];
-        if self.view.facts.assigns(name)
-            && self.view.is_whole_program()
-            && self.view.facts.first_use(&module.canonical(), "server").is_none()
-        {
+        let lacks_server = self.view.is_whole_program()
+            && self.view.facts.first_use(&module.canonical(), "server").is_none();
+        let defines_target = match named {
+            Some(_) => self.view.facts.assigns(name),
+            None => self.view.facts.assigned.iter().any(|assigned| assigned.function),
+        };
+        if lacks_server && defines_target {
             let callee = self.view.callee_text(call);
             let module = callee.rsplit_once('.').map_or(module.shown(), |(variable, _)| variable);
             let message =
                 format!("no node can answer this call, because the program never calls `{module}.server`");
             let hint = format!("start every node with `assert({module}.server(job.me))`");
-            self.findings.push(Finding::new(call.callee.at, FindingKind::UnknownRemote, message, hint));
+            let finding = Finding::new(call.callee.at, FindingKind::UnknownRemote, message, hint);
+            self.findings.push(finding.certain_if(named.is_some()));
         }
+        let Some(named) = named else { return };
         if name.is_empty() || name.starts_with(|c: char| c.is_ascii_digit()) || self.view.is_defined(name) {
             return;
         }
@@ -105,7 +109,9 @@ impl Seeker<'_> {
             most_similar(name, self.view.program.globals()).map(|name| format!("did you mean `{name}`?"))
         };
         let message = format!("no function `{name}` in this file, nor in those it requires");
-        self.findings.push(Finding { at: named.at, code: FindingKind::UnknownRemote, message, hint });
+        let finding = Finding::with_optional_hint(named.at, FindingKind::UnknownRemote, message, hint);
+        // A program without a server may be another program's client.
+        self.findings.push(Finding { is_certain: !lacks_server, ..finding });
     }
 }
 

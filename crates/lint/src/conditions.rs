@@ -7,8 +7,8 @@ use crate::tree::{
     Call, Expr, ExprKind, Function, Local, Op, Stat, StatKind, each_expr, each_part, each_stat,
 };
 use crate::types::{
-    ANY_NUMBER, BOOLEAN, COPY, FUNCTION, NIL, NODE_TABLE, NODE_VALUE, POSITION, TABLE, TEXT, are_disjoint,
-    describe,
+    ANY_NUMBER, BOOLEAN, COPY, FUNCTION, NIL, NODE_TABLE, NODE_VALUE, NUMBER, POSITION, TABLE, TEXT, UNKNOWN,
+    are_disjoint, describe,
 };
 use crate::{Finding, FindingKind, View, nodes};
 
@@ -74,6 +74,37 @@ fn each_condition(block: &[Stat], mut visit: impl FnMut(&Expr)) {
     });
 }
 
+/// The expressions whose value the program tests or gives a default, which shows that it expects nil there.
+pub fn tested_expressions(block: &[Stat]) -> HashSet<*const Expr> {
+    let mut tested = HashSet::new();
+    each_condition(block, |condition| {
+        tested.insert(std::ptr::from_ref(condition));
+    });
+    each_expr(block, |expr| match &expr.kind {
+        ExprKind::Binary(Op::Or, left, _) => {
+            tested.insert(&**left);
+        }
+        ExprKind::Binary(Op::Equality, left, right) if matches!(right.kind, ExprKind::Nil) => {
+            tested.insert(&**left);
+        }
+        _ => {}
+    });
+    tested
+}
+
+/// Whether this could be a setting such as `local TIMEOUT = 5`, which the author changes to another type between runs.
+fn may_be_setting(view: &View<'_>, expr: &Expr) -> bool {
+    match &expr.bare().kind {
+        ExprKind::Local(_) => matches!(
+            view.names.value(expr).kind,
+            ExprKind::Number(_) | ExprKind::Text(_) | ExprKind::Bool(_) | ExprKind::Function(_)
+        ),
+        ExprKind::Global(_) => true,
+        ExprKind::Index(_, key) => key.text().is_some() && view.types.of(expr).is(NUMBER | TEXT | FUNCTION),
+        _ => false,
+    }
+}
+
 /// Whether a block reads a variable, but with no sign that it expects a boolean there.
 pub fn is_used_as_data(view: &View<'_>, block: &[Stat], variable: Local) -> bool {
     let name = view.chunk.locals[variable].name.to_lowercase();
@@ -133,7 +164,10 @@ fn always_true(view: &View<'_>, condition: &Expr) -> Option<Finding> {
     };
     let message =
         format!("{} is {}, so it always counts as true", view.subject(condition), describe(value.types));
-    Some(Finding::new(condition.at, FindingKind::AlwaysTrue, message, hint))
+    Some(
+        Finding::new(condition.at, FindingKind::AlwaysTrue, message, hint)
+            .certain_if(!may_be_setting(view, condition)),
+    )
 }
 
 /// Finds `if ttl then` in a handler that passes on `ttl - 1`, and never compares it.
@@ -152,20 +186,27 @@ fn endless_countdown(view: &View<'_>, handler: &Function, condition: &Expr) -> O
         _ => {}
     });
     let message = format!("{} is counted down, but even 0 counts as true", view.subject(condition));
-    (is_lowered && !is_compared && always_true(view, condition).is_none())
-        .then(|| Finding::new(condition.at, FindingKind::AlwaysTrue, message, "compare it instead: `x > 0`"))
+    (is_lowered && !is_compared && always_true(view, condition).is_none()).then(|| {
+        Finding::new(condition.at, FindingKind::AlwaysTrue, message, "compare it instead: `x > 0`")
+            .suspicious()
+    })
 }
 
 fn never_equal(view: &View<'_>, left: &Expr, right: &Expr) -> Option<Finding> {
     let (a, b) = (view.types.of(left), view.types.of(right));
-    let finding =
-        |message: &str, hint: &str| Some(Finding::new(left.at, FindingKind::NeverEqual, message, hint));
+    let finding_if = |is_certain: bool, message: &str, hint: &str| {
+        Some(Finding::new(left.at, FindingKind::NeverEqual, message, hint).certain_if(is_certain))
+    };
+    let finding = |message: &str, hint: &str| finding_if(true, message, hint);
     let either = |holds: &dyn Fn(&Expr, &Expr) -> bool| holds(left, right) || holds(right, left);
     if matches!(left.kind, ExprKind::Not(_)) && !b.is(BOOLEAN) {
-        return finding("`not` only applies to the left side, so this compares a boolean", "write `a ~= b`");
+        let message = "`not` only applies to the left side, so this compares a boolean";
+        return finding_if(!b.may_be(BOOLEAN | UNKNOWN), message, "write `a ~= b`");
     }
     if either(&|one, other| view.types.of(one).is(POSITION) && other.number() == Some(0.0)) {
-        return finding("a node's position is never 0", "positions start at 1");
+        // A variable or parameter may use 0 to stand for no node.
+        let is_field = either(&|one, _| matches!(one.kind, ExprKind::Index(..)));
+        return finding_if(is_field, "a node's position is never 0", "positions start at 1");
     }
     if either(&|one, _| view.names.library_name(one).as_deref() == Some("splay.messages.me")) {
         return finding("this compares the function `messages.me` itself", "call it: `messages.me()`");
@@ -193,12 +234,16 @@ fn never_equal(view: &View<'_>, left: &Expr, right: &Expr) -> Option<Finding> {
     let are_distinct = a.is(TABLE | COPY)
         && b.is(TABLE | COPY)
         && (!a.shares_table_with(b) || are_disjoint(a.types, b.types));
-    if are_distinct && !a.is_argument && !b.is_argument
-        || either(&|one, _| matches!(one.bare().kind, ExprKind::Table(_)))
-    {
+    // Tables in variables may be sentinels, or have an `__eq`.
+    let has_constructor = either(&|one, _| matches!(one.bare().kind, ExprKind::Table(_)));
+    if has_constructor || are_distinct && !a.is_argument && !b.is_argument {
         let hint =
             "compare their contents with `misc.equal(a, b)`, or test for an empty table with `misc.empty(t)`";
-        return finding("tables are compared by identity, so these two are never equal", hint);
+        return finding_if(
+            has_constructor,
+            "tables are compared by identity, so these two are never equal",
+            hint,
+        );
     }
     if !are_disjoint(a.types, b.types) {
         return None;
@@ -215,5 +260,5 @@ fn never_equal(view: &View<'_>, left: &Expr, right: &Expr) -> Option<Finding> {
     } else {
         "`==` never converts between types, and comparisons can't be chained"
     };
-    finding(&message, hint).filter(|_| !both.is_argument)
+    finding_if(!either(&|one, _| may_be_setting(view, one)), &message, hint).filter(|_| !both.is_argument)
 }

@@ -48,7 +48,10 @@ fn shared_snapshot(view: &View<'_>, body: &[Stat]) -> Option<Finding> {
         {
             let message =
                 format!("{} isn't copied, so every entry of the list is the same table", view.subject(table));
-            found = Some(Finding::new(table.at, FindingKind::Arguments, message, "copy it with `misc.dup`"));
+            found = Some(
+                Finding::new(table.at, FindingKind::Arguments, message, "copy it with `misc.dup`")
+                    .suspicious(),
+            );
         }
     });
     found

@@ -10,6 +10,8 @@ use crate::tree::{Position, Stat, StatKind};
 use crate::versions::is_version_dependent;
 use crate::{Finding, FindingKind, View, is_library};
 
+const PYTHON_CONSTANTS: [&str; 3] = ["True", "False", "None"];
+
 pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     undefined(view, findings);
     accidental(view, findings);
@@ -32,7 +34,7 @@ fn is_optional(view: &View<'_>, name: &str) -> bool {
         || is_version_dependent(name)
         || !name.contains(char::is_lowercase);
     let looks_familiar = || {
-        ["True", "False", "None"].contains(&name)
+        PYTHON_CONSTANTS.contains(&name)
             || view.facts.local_names.contains(name)
             || most_similar(name, own_variables(view)).is_some()
     };
@@ -63,7 +65,11 @@ fn undefined(view: &View<'_>, findings: &mut Vec<Finding>) {
             }),
         };
         let message = format!("the global `{name}` is read and never assigned: it is nil");
-        findings.push(Finding { at: *at, code: FindingKind::UndefinedGlobal, message, hint });
+        let may_be_optional = view.facts.tested.contains(name) && !PYTHON_CONSTANTS.contains(&name.as_str());
+        findings.push(
+            Finding::with_optional_hint(*at, FindingKind::UndefinedGlobal, message, hint)
+                .certain_if(!may_be_optional),
+        );
     }
 }
 
@@ -104,12 +110,7 @@ fn accidental(view: &View<'_>, findings: &mut Vec<Finding>) {
         }
         let message = format!("`{name}` is a global that only functions assign");
         let hint = format!("write `local {name}`, or give it a value at the top level of the file");
-        findings.push(Finding {
-            at: assigned.at,
-            code: FindingKind::AccidentalGlobal,
-            message,
-            hint: Some(hint),
-        });
+        findings.push(Finding::new(assigned.at, FindingKind::AccidentalGlobal, message, hint));
     }
 }
 
@@ -121,7 +122,7 @@ fn modules(view: &View<'_>, findings: &mut Vec<Finding>) {
         if view.runtime.missing.contains(name) && !view.facts.optional.contains(at) {
             let message = format!("there is no module `{name}`");
             let hint = suggest_library(name).map(|meant| format!("did you mean `{meant}`?"));
-            findings.push(Finding { at: *at, code: FindingKind::UnknownModule, message, hint });
+            findings.push(Finding::with_optional_hint(*at, FindingKind::UnknownModule, message, hint));
         }
     }
 }
@@ -171,7 +172,7 @@ fn members(view: &View<'_>, findings: &mut Vec<Finding>) {
                 (is_job || is_library(&own.0) && !is_lua)
                     .then(|| format!("`splay doc {}` lists its contents", module.shown()))
             });
-        findings.push(Finding { at: *at, code: FindingKind::UnknownMember, message, hint });
+        findings.push(Finding::with_optional_hint(*at, FindingKind::UnknownMember, message, hint));
     }
 }
 

@@ -19,7 +19,11 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
             CONSTRUCTED => "count the values, or use `false` for what is missing",
             _ => "use `table.remove`, from the end when in a loop",
         };
-        findings.push(Finding { at, code: FindingKind::NilHole, message, hint: Some(hint.to_owned()) });
+        // Removing entries only leaves a hole if later ones remain.
+        findings.push(Finding {
+            is_certain: how == CONSTRUCTED,
+            ..Finding::new(at, FindingKind::NilHole, message, hint)
+        });
     }
 }
 

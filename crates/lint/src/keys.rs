@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use splay_engines::hints::python;
 use splay_model::similarity::most_similar;
 
+use crate::conditions::tested_expressions;
 use crate::tree::{Expr, ExprKind, Item, StatKind, each_expr, each_index, each_stat};
 use crate::types::{ANY_NUMBER, COPY, NODE_TABLE, NODE_VALUE, TEXT, Table, UNKNOWN, are_disjoint, describe};
 use crate::{Finding, FindingKind, View, nodes};
@@ -16,14 +17,22 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
         }
     });
     each_index(&view.chunk.body, |object, key, is_target| {
-        findings.extend(match (key.text(), is_target) {
-            (Some(name), true) => variable_as_field(view, object, key, name),
-            (Some(name), false) => {
-                unknown_field(view, object, key, name).or_else(|| wrong_type(view, object, key))
-            }
-            (None, true) => None,
-            (None, false) => tuple_key(view, key).or_else(|| wrong_type(view, object, key)),
-        });
+        if let Some(name) = key.text().filter(|_| is_target) {
+            findings.extend(variable_as_field(view, object, key, name));
+        }
+    });
+    let tested = tested_expressions(&view.chunk.body);
+    each_expr(&view.chunk.body, |expr| {
+        let ExprKind::Index(object, key) = &expr.kind else { return };
+        // A function may handle more than its current callers pass, and a tested field may be optional.
+        let is_argument = view.types.of(object).is_argument;
+        let finding = match key.text() {
+            Some(name) => unknown_field(view, object, key, name)
+                .map(|finding| finding.certain_if(!tested.contains(&std::ptr::from_ref(expr)))),
+            None => tuple_key(view, key),
+        };
+        let finding = finding.or_else(|| wrong_type(view, object, key));
+        findings.extend(finding.map(|finding| finding.certain_if(!is_argument)));
     });
 }
 
@@ -102,8 +111,9 @@ fn variable_in_constructor(view: &View<'_>, table: &Expr) -> Option<Finding> {
     });
     each_expr(&view.chunk.body, |expr| is_string |= expr.text() == Some(name));
     let message = format!("this uses the string \"{name}\" as the key, not the variable `{name}`");
-    (is_key && !is_string)
-        .then(|| Finding::new(table.at, FindingKind::WrongKey, message, format!("write `[{name}] = ...`")))
+    (is_key && !is_string).then(|| {
+        Finding::new(table.at, FindingKind::WrongKey, message, format!("write `[{name}] = ...`")).suspicious()
+    })
 }
 
 /// The finding for `t.name` in place of `t[name]`.
@@ -111,7 +121,7 @@ pub fn literal_key(view: &View<'_>, object: &Expr, key: &Expr, name: &str) -> Fi
     let table = view.text_of(object).unwrap_or_else(|| "t".to_owned());
     let message =
         format!("`{table}.{name}` uses the string \"{name}\" as the key, not the variable `{name}`");
-    Finding::new(key.at, FindingKind::WrongKey, message, format!("write `{table}[{name}]`"))
+    Finding::new(key.at, FindingKind::WrongKey, message, format!("write `{table}[{name}]`")).suspicious()
 }
 
 fn tuple_key(view: &View<'_>, key: &Expr) -> Option<Finding> {
@@ -120,7 +130,10 @@ fn tuple_key(view: &View<'_>, key: &Expr) -> Option<Finding> {
     let is_shared = matches!(key.kind, ExprKind::Local(local) if view.chunk.locals[local].captured);
     let message = "tables are matched by identity, so a new table never finds an existing key";
     let hint = "build a string key instead: `a .. \":\" .. b`";
-    (is_tuple && !is_shared).then(|| Finding::new(key.at, FindingKind::WrongKey, message, hint))
+    (is_tuple && !is_shared).then(|| {
+        Finding::new(key.at, FindingKind::WrongKey, message, hint)
+            .certain_if(matches!(key.kind, ExprKind::Table(_)))
+    })
 }
 
 fn wrong_type(view: &View<'_>, object: &Expr, key: &Expr) -> Option<Finding> {

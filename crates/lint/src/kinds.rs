@@ -35,12 +35,12 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
         return;
     }
     for (kind, at) in view.facts.kinds.sent.iter().filter(|(kind, _)| !handled.contains(&kind.as_str())) {
-        findings.push(Finding {
-            at: *at,
-            code: FindingKind::UnknownKind,
-            message: format!("no handler `on.{kind}` in this file, nor in those it requires"),
-            hint: most_similar(kind, handled.iter().copied()).map(|kind| format!("did you mean `{kind}`?")),
-        });
+        findings.push(Finding::with_optional_hint(
+            *at,
+            FindingKind::UnknownKind,
+            format!("no handler `on.{kind}` in this file, nor in those it requires"),
+            most_similar(kind, handled.iter().copied()).map(|kind| format!("did you mean `{kind}`?")),
+        ));
     }
 }
 

@@ -1,11 +1,12 @@
 //! Static checks of an application. Input: sources, and what the runtime offers; output: findings. `splay
-//! check` reads the files and prints. A check reports only what is certain, and skips code that it cannot
-//! follow.
+//! check` reads the files and prints. Checks skip code that they can't follow. A check that recognizes a common
+//! mistake by its shape, without proving it, marks its finding as [`Severity::Suspicious`].
 
 mod arguments;
 mod blocking;
 mod calls;
 mod checks;
+mod clocks;
 mod conditions;
 mod copies;
 mod facts;
@@ -52,13 +53,16 @@ use self::names::Names;
 use self::tree::Chunk;
 use self::view::View;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+/// From the most serious to the least.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
     /// The program does not run.
     Error,
     /// The program will fail or lose data.
     Warning,
+    /// The code resembles a common mistake, but correct programs can look the same.
+    Suspicious,
     /// The code may be intended.
     Note,
 }
@@ -69,6 +73,7 @@ impl Severity {
             Severity::Error => "error",
             Severity::Warning => "warning",
             Severity::Note => "note",
+            Severity::Suspicious => "suspicious",
         }
     }
 }
@@ -87,7 +92,7 @@ macro_rules! codes {
                 match self { $(FindingKind::$variant => $name),* }
             }
 
-            pub fn level(self) -> Severity {
+            fn level(self) -> Severity {
                 match self { $(FindingKind::$variant => Severity::$level),* }
             }
 
@@ -104,7 +109,7 @@ codes! {
     UndefinedGlobal "undefined-global" Warning "a global that is read and never assigned";
     AccidentalGlobal "accidental-global" Note "a global that only a function assigns: a `local` forgotten";
     MisspeltGlobal "misspelt-global" Warning "an assignment to a misspelt variable, which creates a new global";
-    SharedGlobal "shared-global" Warning "a forgotten `local` that lets overlapping calls overwrite a value";
+    SharedGlobal "shared-global" Suspicious "a forgotten `local` that lets overlapping calls overwrite a value";
     UnknownModule "unknown-module" Warning "a module that `require` does not find";
     UnknownMember "unknown-member" Warning "a name that a library does not have";
     NilHole "nil-hole" Warning "`#` of a table with holes";
@@ -128,8 +133,10 @@ codes! {
     ForLoop "for-loop" Warning "a loop that doesn't visit the elements that it seems to";
     Arguments "arguments" Warning "arguments that don't fit the function or the handler";
     CallResult "call-result" Warning "a result that doesn't exist, or one that is thrown away";
-    Shadowed "shadowed" Warning "a `local` that hides the variable that it should assign";
+    Shadowed "shadowed" Suspicious "a `local` that hides the variable that it should assign";
     Precedence "precedence" Warning "missing parentheses, as in `count or 0 + 1`";
+    Fraction "fraction" Suspicious "a majority that isn't rounded, as in `n / 2 + 1`";
+    Clock "clock" Suspicious "`os.clock` or `os.time` where `misc.time` is needed";
     Output "output" Warning "`print` of a table's address, or of unfilled placeholders";
     BitOperator "bit-operator" Warning "`<<`, `&` and the like, which compute with 32 bits";
 }
@@ -138,6 +145,9 @@ codes! {
 pub struct Finding {
     pub at: Position,
     pub code: FindingKind,
+    pub level: Severity,
+    /// Whether no correct program could get it. Some warnings aren't certain, but scripts rely on `splay check` failing for them.
+    pub is_certain: bool,
     pub message: String,
     /// How to correct it.
     pub hint: Option<String>,
@@ -145,7 +155,22 @@ pub struct Finding {
 
 impl Finding {
     fn new(at: Position, code: FindingKind, message: impl Into<String>, hint: impl Into<String>) -> Finding {
-        Finding { at, code, message: message.into(), hint: Some(hint.into()) }
+        Finding::with_optional_hint(at, code, message.into(), Some(hint.into()))
+    }
+
+    fn with_optional_hint(at: Position, code: FindingKind, message: String, hint: Option<String>) -> Finding {
+        let level = code.level();
+        let is_certain =
+            level <= Severity::Warning && !matches!(code, FindingKind::Blocks | FindingKind::TornUpdate);
+        Finding { at, code, level, is_certain, message, hint }
+    }
+
+    fn suspicious(self) -> Finding {
+        self.certain_if(false)
+    }
+
+    fn certain_if(self, is_certain: bool) -> Finding {
+        if is_certain { self } else { Finding { level: Severity::Suspicious, is_certain: false, ..self } }
     }
 }
 
@@ -269,6 +294,7 @@ impl Source {
             printing::check,
             slips::check,
             checks::check,
+            clocks::check,
             copies::check,
         ] {
             check(&view, &mut findings);
@@ -276,7 +302,7 @@ impl Source {
         let lines: Vec<&str> = self.text.lines().collect();
         findings.retain(|finding| !allowed(&lines, finding));
         // Where several checks object to the same place, keep the most serious finding.
-        findings.sort_by_key(|finding| (finding.at, finding.code.level() == Severity::Note, finding.code));
+        findings.sort_by_key(|finding| (finding.at, finding.level, finding.code));
         findings.dedup_by_key(|finding| finding.at);
         findings
     }
@@ -314,7 +340,7 @@ fn syntax(message: &str, text: &str) -> Finding {
         .unwrap_or_else(|| source.len() - source.trim_start().len());
     let column = source[..found].chars().count() + 1;
     let hint = syntax_hint(&what, text, line);
-    Finding { at: Position { line, column }, code: FindingKind::Syntax, message: what, hint }
+    Finding::with_optional_hint(Position { line, column }, FindingKind::Syntax, what, hint)
 }
 
 fn only_place(line: &str, text: &str) -> Option<usize> {

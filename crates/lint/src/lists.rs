@@ -132,7 +132,10 @@ fn wrong_index(view: &View<'_>, precautions: &Precautions, list: &Expr, index: &
         _ => return None,
     };
     let message = format!("{} is a list with indices 1, 2, 3 and so on, but {problem}", view.subject(list));
-    Some(Finding::new(index.at, FindingKind::ListIndex, message, hint))
+    // A computed index may never take the bad value, and a loop may expect the nil at 0.
+    let is_certain =
+        !matches!(index_value.kind, ExprKind::Local(_) | ExprKind::Binary(Op::Modulo | Op::Divide, ..));
+    Some(Finding::new(index.at, FindingKind::ListIndex, message, hint).certain_if(is_certain))
 }
 
 /// Finds `list[job.position - 1]`.
@@ -147,7 +150,7 @@ fn zero_based_position(
         view.types.of(position).is(POSITION) && offset.number() == Some(1.0) && !precautions.tests_position;
     let message = "node 1 uses index 0 here, but lists start at 1, just as positions do";
     (is_shifted && view.types.is_table(view.types.of(list), |table| table.is_sequence))
-        .then(|| Finding::new(index.at, FindingKind::ListIndex, message, "leave out the `- 1`"))
+        .then(|| Finding::new(index.at, FindingKind::ListIndex, message, "leave out the `- 1`").suspicious())
 }
 
 fn is_random_fraction(view: &View<'_>, expr: &Expr) -> bool {
@@ -169,19 +172,17 @@ fn not_a_list(view: &View<'_>, precautions: &Precautions, operation: &str, expr:
         let message = format!(
             "{subject} is filled from index 0, but `{operation}` starts at 1 and misses that element"
         );
-        return Some(Finding::new(
-            expr.at,
-            FindingKind::ListIndex,
-            message,
-            "fill it with `for i = 1, n do`",
-        ));
+        return Some(
+            Finding::new(expr.at, FindingKind::ListIndex, message, "fill it with `for i = 1, n do`")
+                .suspicious(),
+        );
     }
     let has_no_numbers = |table: &Table| !table.is_open && !table.keys.may_be(ANY_NUMBER | UNKNOWN);
     // Such a table has gaps until it's complete, and `#` and `ipairs` stop at a gap.
     let has_gaps = |table: &Table| match operation {
         _ if table.is_sequence => false,
         "#" => table.keys.is(POSITION) || table.entries.is(BOOLEAN),
-        _ => operation == "ipairs" && table.keys.is(POSITION) && !precautions.tests_size,
+        _ => operation == "ipairs" && table.keys.may_be(POSITION) && !precautions.tests_size,
     };
     let has_keys = view.types.tables(value).any(|table| table.key_types() != 0);
     if !has_keys
@@ -196,5 +197,6 @@ fn not_a_list(view: &View<'_>, precautions: &Precautions, operation: &str, expr:
         _ => "collect its keys or values in a list first; `misc.table_keyset` returns the keys",
     };
     let message = format!("{subject} is a dict or set, but `{operation}` only works on lists");
-    Some(Finding::new(expr.at, FindingKind::NotAList, message, hint))
+    let is_certain = !value.is_argument && view.types.is_table(value, has_no_numbers);
+    Some(Finding::new(expr.at, FindingKind::NotAList, message, hint).certain_if(is_certain))
 }

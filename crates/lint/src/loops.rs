@@ -13,29 +13,30 @@ const INDEX_NAMES: [&str; 9] = ["i", "j", "k", "id", "idx", "index", "key", "pos
 const STARTS_AT_ZERO: &str = "this index starts at 0, but lists start at 1";
 
 pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
+    let mut guesses = Vec::new();
     each_stat(&view.chunk.body, |stat| match &stat.kind {
         StatKind::For(counter, bounds, body) => {
             let [start, limit] = &bounds[..] else { return };
             findings.extend(missing_step(start, limit));
-            findings.extend(extra_round(start, limit, *counter, body));
+            guesses.extend(extra_round(start, limit, *counter, body));
             match &limit.kind {
-                ExprKind::Length(list) => findings.extend(removal(view, list, *counter, body)),
-                _ => findings.extend(bounds_of_range(start, limit, *counter, body)),
+                ExprKind::Length(list) => guesses.extend(removal(view, list, *counter, body)),
+                _ => guesses.extend(bounds_of_range(start, limit, *counter, body)),
             }
         }
-        StatKind::While(condition, body) => findings.extend(counts_from_zero(view, condition, body)),
+        StatKind::While(condition, body) => guesses.extend(counts_from_zero(view, condition, body)),
         StatKind::ForIn(variables, values, body) => match view.names.iteration(values) {
             Some((iterator, table)) => {
                 let is_list =
                     iterator == "ipairs" || view.types.is_table(view.types.of(table), Table::is_list);
                 if is_list {
-                    findings.extend(index_as_element(view, stat, table, variables, body));
-                    findings.extend(removal(view, table, variables[0], body));
+                    guesses.extend(index_as_element(view, stat, table, variables, body));
+                    guesses.extend(removal(view, table, variables[0], body));
                 } else {
-                    findings.extend(sum_of_keys(view, stat, table, variables, body));
+                    guesses.extend(sum_of_keys(view, stat, table, variables, body));
                 }
                 if iterator == "pairs" {
-                    findings.extend(flag_as_member(view, stat, table, variables, body));
+                    guesses.extend(flag_as_member(view, stat, table, variables, body));
                 }
                 key_as_field(view, table, variables[0], body, findings);
             }
@@ -43,6 +44,7 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
         },
         _ => {}
     });
+    findings.extend(guesses.into_iter().map(Finding::suspicious));
 }
 
 fn missing_step(start: &Expr, limit: &Expr) -> Option<Finding> {
@@ -59,6 +61,7 @@ fn missing_step(start: &Expr, limit: &Expr) -> Option<Finding> {
             message,
             "to count down, add a step: `for i = n, 1, -1 do`",
         )
+        .certain_if(matches!(start.kind, ExprKind::Number(_) | ExprKind::Length(_)))
     })
 }
 

@@ -76,5 +76,6 @@ fn unformatted(view: &View<'_>, print: &Call) -> Option<Finding> {
         braced.any(|name| name == "job" || view.facts.local_names.contains(name) || view.facts.assigns(name));
     (has_directive || has_variable).then(|| {
         Finding::new(first.at, FindingKind::Output, "`print` doesn't fill in placeholders", USE_FORMAT)
+            .suspicious()
     })
 }

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use crate::calls::remote_function;
 use crate::conditions::is_used_as_data;
-use crate::tree::{Call, Expr, ExprKind, Local, Op, StatKind, each_expr, each_stat, first_results};
+use crate::tree::{Call, Expr, ExprKind, Local, Op, Stat, StatKind, each_expr, each_stat, first_results};
 use crate::types::{TEXT, Table};
 use crate::{Finding, FindingKind, View};
 
@@ -62,7 +62,13 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
 fn returns_nothing(view: &View<'_>, call: &Call) -> bool {
     let callee = view.types.callee(call);
     let function = view.types.function(callee).filter(|_| !callee.is_argument);
-    function.is_some_and(|function| function.most_results == 0 && !function.definition.body.is_empty())
+    let raises = |stat: &Stat| {
+        matches!(&stat.kind, StatKind::Call(Expr { kind: ExprKind::Call(call), .. })
+            if view.names.builtin(&call.callee).as_deref() == Some("error"))
+    };
+    function.is_some_and(|function| {
+        function.most_results == 0 && function.definition.body.last().is_some_and(|last| !raises(last))
+    })
 }
 
 fn missing(view: &View<'_>, expr: &Expr, call: &Call) -> Option<Finding> {
@@ -125,12 +131,15 @@ fn status_as_result(view: &View<'_>, variable: Local, values: &[Expr]) -> Option
     let message = format!(
         "`{variable}` is only true or false, because the first result of `{callee}` says whether it succeeded"
     );
-    Some(Finding::new(
-        value.at,
-        FindingKind::CallResult,
-        message,
-        format!("write `local ok, {variable} = {callee}(...)`"),
-    ))
+    Some(
+        Finding::new(
+            value.at,
+            FindingKind::CallResult,
+            message,
+            format!("write `local ok, {variable} = {callee}(...)`"),
+        )
+        .suspicious(),
+    )
 }
 
 fn asks_yes_or_no(view: &View<'_>, call: &Call) -> bool {
@@ -181,6 +190,7 @@ fn unpacked(view: &View<'_>, values: &[Expr]) -> Option<Finding> {
         _ => true,
     };
     let message = "Lua doesn't unpack a list in an assignment, so the first variable gets the whole list and the others get nil";
-    (is_single && view.types.is_table(view.types.of(value), Table::is_list))
-        .then(|| Finding::new(value.at, FindingKind::CallResult, message, "write `a, b = unpack(list)`"))
+    (is_single && view.types.is_table(view.types.of(value), Table::is_list)).then(|| {
+        Finding::new(value.at, FindingKind::CallResult, message, "write `a, b = unpack(list)`").suspicious()
+    })
 }

@@ -102,6 +102,7 @@ fn unfired_events(view: &View<'_>, findings: &mut Vec<Finding>) {
             None => event.number().map(|_| "to wait for a number of seconds, use `events.sleep`".to_owned()),
         };
         let message = "`events.wait` waits for an event, and nothing fires this one";
-        findings.extend(hint.map(|hint| Finding::new(event.at, FindingKind::UnknownEvent, message, hint)));
+        let finding = hint.map(|hint| Finding::new(event.at, FindingKind::UnknownEvent, message, hint));
+        findings.extend(finding.map(|finding| finding.certain_if(event.number().is_some())));
     }
 }

@@ -1,7 +1,7 @@
 //! Finds slips that leave a program running with a wrong result: a field or string that is misspelt in one place, a missing key
-//! that is compared with `false`, missing parentheses, the wrong clock, and swapped arguments.
+//! that is compared with `false`, missing parentheses, an unrounded majority, and swapped arguments.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use splay_model::similarity::most_similar;
 
@@ -13,7 +13,7 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     if !view.is_whole_program() {
         return;
     }
-    findings.extend(coarse_clock(view));
+    unrounded_majorities(view, findings);
     let mut strings: BTreeMap<String, usize> = BTreeMap::new();
     each_expr(&view.chunk.body, |expr| {
         if let ExprKind::Text(text) = &expr.kind {
@@ -46,34 +46,30 @@ fn misspelt_update(view: &View<'_>, target: &Expr, value: &Expr) -> Option<Findi
         return None;
     }
     most_similar(name, [old_name].into_iter())?;
-    let mut is_read =
-        !view.types.is_table(view.types.of(table), |table| !table.is_open && !table.is_used_as_dict);
+    let mut is_read = false;
     each_index(&view.chunk.body, |_, key, is_target| is_read |= !is_target && key.text() == Some(name));
     let message = format!("this creates a field `{name}`, which is never read");
     (!is_read).then(|| {
         Finding::new(key.at, FindingKind::UnknownField, message, format!("did you mean `{old_name}`?"))
+            .suspicious()
     })
 }
 
-/// Finds `os.time() - start` in a program that converts times to milliseconds.
-fn coarse_clock(view: &View<'_>) -> Option<Finding> {
-    let (mut measured_at, mut has_milliseconds) = (None, false);
-    each_expr(&view.chunk.body, |expr| {
-        let ExprKind::Binary(Op::Arithmetic, left, right) = &expr.kind else { return };
-        has_milliseconds |= left.number() == Some(1000.0) || right.number() == Some(1000.0);
-        let called = left.call().and_then(|call| view.names.called_library_name(call));
-        if called.as_deref() == Some("os.time") && right.number().is_none() {
-            measured_at.get_or_insert(left.at);
+/// Finds `n / 2 + 1`, unless it's passed to a function such as `math.floor`.
+fn unrounded_majorities(view: &View<'_>, findings: &mut Vec<Finding>) {
+    let mut arguments: HashSet<*const Expr> = HashSet::new();
+    each_expr(&view.chunk.body, |expr| match &expr.kind {
+        ExprKind::Call(call) => arguments.extend(call.arguments.iter().map(std::ptr::from_ref)),
+        ExprKind::Binary(Op::Add, half, one) if !arguments.contains(&std::ptr::from_ref(expr)) => {
+            let is_half = matches!(&half.bare().kind, ExprKind::Binary(Op::Divide, _, two) if two.number() == Some(2.0));
+            if is_half && one.number() == Some(1.0) {
+                let message = "`/` doesn't round, so for 5 nodes this is 3.5 rather than 3";
+                let hint = "write `math.floor(n / 2) + 1`";
+                findings.push(Finding::new(expr.at, FindingKind::Fraction, message, hint));
+            }
         }
+        _ => {}
     });
-    let at =
-        measured_at.filter(|_| has_milliseconds && view.facts.first_use("splay.misc", "time").is_none())?;
-    Some(Finding::new(
-        at,
-        FindingKind::CallResult,
-        "`os.time` only counts whole seconds",
-        "measure with `misc.time`",
-    ))
 }
 
 /// Finds `count or 0 + 1`.
@@ -82,17 +78,19 @@ fn missing_parentheses(default: &Expr) -> Option<Finding> {
     let message = "`or` binds less tightly than `+` and `..`, so this only changes the default";
     (left.number() == Some(0.0) || left.text() == Some("")).then(|| {
         Finding::new(left.at, FindingKind::Precedence, message, "add parentheses: `(count or 0) + 1`")
+            .certain_if(left.number().is_some())
     })
 }
 
 /// Finds `role == "Leader"` in a program that writes "leader" everywhere else.
 fn capitalized(strings: &BTreeMap<String, usize>, literal: &Expr) -> Option<Finding> {
     let text = literal.text().filter(|text| text.len() > 2 && strings.get(*text) == Some(&1))?;
-    let other = strings.keys().find(|other| {
-        *other != text && other.eq_ignore_ascii_case(text) && other.as_bytes()[1..] == text.as_bytes()[1..]
-    })?;
+    let other = strings.keys().find(|other| *other != text && other.eq_ignore_ascii_case(text))?;
     let message = format!("strings are case-sensitive, and \"{text}\" appears nowhere else");
-    Some(Finding::new(literal.at, FindingKind::NeverEqual, message, format!("did you mean \"{other}\"?")))
+    Some(
+        Finding::new(literal.at, FindingKind::NeverEqual, message, format!("did you mean \"{other}\"?"))
+            .suspicious(),
+    )
 }
 
 /// Finds `seen[id] == false` for a set, which only holds `true`.
@@ -132,10 +130,13 @@ fn swapped_arguments(view: &View<'_>, call: &Call) -> Option<Finding> {
         one != other && one.len() > 1 && pairs.contains(&(other.clone(), one.clone()))
     })?;
     let message = format!("`{}` expects `{first}` and `{second}` in the opposite order", name.text()?);
-    Some(Finding::new(
-        name.at,
-        FindingKind::Arguments,
-        message,
-        "arguments are matched by position, not by name",
-    ))
+    Some(
+        Finding::new(
+            name.at,
+            FindingKind::Arguments,
+            message,
+            "arguments are matched by position, not by name",
+        )
+        .suspicious(),
+    )
 }

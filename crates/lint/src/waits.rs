@@ -218,42 +218,37 @@ impl Seeker<'_> {
             let mut measure = Measured::default();
             measure.expr(key);
             if let (Some(table), Some(call)) = (measure.shown(self.view), waits) {
-                self.findings.push(Finding {
-                    at: target.at,
-                    code: FindingKind::TornUpdate,
-                    message: format!(
-                        "the index `#{table}` is read before `{call}` is called, which may wait: an entry that \
-                         another thread adds during the wait is overwritten"
-                    ),
-                    hint: Some(format!("first `local value = {call}(...)`, then assign it")),
-                });
+                let message = format!(
+                    "the index `#{table}` is read before `{call}` is called, which may wait: an entry that \
+                     another thread adds during the wait is overwritten"
+                );
+                let hint = format!("first `local value = {call}(...)`, then assign it");
+                self.findings.push(Finding::new(target.at, FindingKind::TornUpdate, message, hint));
                 return;
             }
             if let Some(table) = measure.0.first().filter(|table| removes(self.view.names, table, value)) {
                 let shown = self.view.text_of(table).unwrap_or_else(|| "t".to_owned());
-                self.findings.push(Finding {
-                    at: target.at,
-                    code: FindingKind::StaleIndex,
-                    message: format!(
-                        "the index `#{shown}` is read before `table.remove` makes the table shorter"
-                    ),
-                    hint: Some("first `local value = table.remove(...)`, then assign it".to_owned()),
-                });
+                self.findings.push(Finding::new(
+                    target.at,
+                    FindingKind::StaleIndex,
+                    format!("the index `#{shown}` is read before `table.remove` makes the table shorter"),
+                    "first `local value = table.remove(...)`, then assign it",
+                ));
                 return;
             }
         }
         let Some(place) = path(target).filter(|_| !private) else { return };
         if let Some(call) = self.effect(&place, value).torn {
             let shown = self.view.text_of(target).unwrap_or_else(|| "this".to_owned());
-            self.findings.push(Finding {
-                at: target.at,
-                code: FindingKind::TornUpdate,
-                message: format!(
+            self.findings.push(Finding::new(
+                target.at,
+                FindingKind::TornUpdate,
+                format!(
                     "`{shown}` is read before `{call}` is called, which may wait: a change by another thread \
                      during the wait is lost"
                 ),
-                hint: Some(format!("first `local value = {call}(...)`, then use it")),
-            });
+                format!("first `local value = {call}(...)`, then use it"),
+            ));
         }
     }
 }

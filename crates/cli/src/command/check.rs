@@ -29,7 +29,8 @@ Examples:
   splay check . --json     print one JSON object per warning
 
 Each warning has a file, line, column and name. To suppress one, add `-- splay: allow(name)` to the
-same line, or put that comment on its own line just above.
+same line, or put that comment on its own line just above. Findings marked `suspicious` may be intended,
+so they don't affect the exit status.
 ";
 
 /// Find mistakes in an application without running it.
@@ -92,7 +93,7 @@ fn check_all(args: &CheckArgs) -> Result<ExitCode, Failure> {
     let colour = !args.json
         && io::stdout().is_terminal()
         && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    let (mut count, mut concerned) = (0, 0);
+    let (mut count, mut concerned, mut has_failed) = (0, 0, false);
     for ((file, number), findings) in files.iter().zip(numbers).zip(found) {
         let source = &library.sources[number].1;
         if !source.followed() {
@@ -102,6 +103,7 @@ fn check_all(args: &CheckArgs) -> Result<ExitCode, Failure> {
             ));
         }
         count += findings.len();
+        has_failed |= findings.iter().any(|finding| finding.level != Severity::Suspicious);
         concerned += usize::from(!findings.is_empty());
         let mut text = String::new();
         for finding in &findings {
@@ -125,7 +127,7 @@ fn check_all(args: &CheckArgs) -> Result<ExitCode, Failure> {
         };
         io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     }
-    Ok(ExitCode::from(u8::from(count > 0)))
+    Ok(ExitCode::from(u8::from(has_failed)))
 }
 
 fn counted(count: usize, what: &str) -> String {
@@ -232,19 +234,19 @@ fn required_files(path: &Path, source: &Source) -> (Vec<PathBuf>, bool) {
 
 /// Formats a finding for people.
 fn format_finding(file: &Path, source: &Source, finding: &Finding, colour: bool) -> String {
-    let tone = match finding.code.level() {
+    let tone = match finding.level {
         Severity::Error => AnsiColor::Red,
         Severity::Warning => AnsiColor::Yellow,
-        Severity::Note => AnsiColor::Cyan,
+        Severity::Suspicious | Severity::Note => AnsiColor::Cyan,
     };
     let style = if colour { Style::new().fg_color(Some(tone.into())).bold() } else { Style::new() };
-    let Finding { at, code, message, .. } = finding;
+    let Finding { at, code, level, message, .. } = finding;
     let headline = format!(
         "{}:{}:{}: {style}{}[{}]{style:#}: {message}\n",
         file.display(),
         at.line,
         at.column,
-        code.level().name(),
+        level.name(),
         code.name(),
     );
     headline + &details(source, finding)
@@ -279,7 +281,7 @@ fn json(file: &Path, source: &Source, finding: &Finding) -> String {
         file: file.to_string_lossy(),
         line: finding.at.line,
         column: finding.at.column,
-        level: finding.code.level(),
+        level: finding.level,
         code: finding.code.name(),
         message: &finding.message,
         hint: finding.hint.as_deref(),

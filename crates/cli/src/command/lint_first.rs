@@ -1,5 +1,5 @@
-//! Lints a program before a command runs it, and warns about the mistakes that are certain. The command then carries on
-//! exactly as it would have without the warnings.
+//! Lints a program before a command runs it, warns about the mistakes that are certain, and mentions the first possible one. The
+//! command then carries on exactly as it would have without the warnings.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
@@ -22,9 +22,6 @@ const MAX_WARNINGS: usize = 5;
 /// Linting normally takes a few hundredths of a second. A huge generated file runs without it after this time.
 const TIME_LIMIT_SECONDS: u32 = 5;
 
-/// Findings that can occur in a correct program. The runtime has its own warning about bit operators.
-const UNCERTAIN: [FindingKind; 3] = [FindingKind::Blocks, FindingKind::TornUpdate, FindingKind::BitOperator];
-
 /// A finding's first line, and the lines below it.
 type Warning = (String, String);
 
@@ -35,6 +32,8 @@ const PEER_LIBRARIES: [&str; 4] = ["splay.messages", "splay.rpc", "splay.urpc", 
 #[derive(Debug, Default)]
 pub struct Extent {
     has_default_size: bool,
+    /// The user wrote `--loss 1`, which is the only whole number that passes for both a fraction and a percentage.
+    has_total_loss: bool,
     time_limit: Option<Duration>,
     arguments: Vec<String>,
 }
@@ -45,6 +44,7 @@ impl Extent {
         let is_given = |id: &str| options.value_source(id) == Some(ValueSource::CommandLine);
         Extent {
             has_default_size: !["instances", "groups", "churn"].into_iter().any(is_given),
+            has_total_loss: options.get_raw("loss").is_some_and(|mut words| words.any(|word| word == "1")),
             time_limit: options.get_one("time_limit").copied().filter(|_| is_given("time_limit")),
             arguments: options.get_many("arguments").into_iter().flatten().cloned().collect(),
         }
@@ -61,7 +61,9 @@ impl Extent {
             let (at, text) = source.conflict_with(limit_seconds, &self.arguments)?;
             Some(format!("{}:{}: {text}", path.display(), at.line))
         });
-        size.into_iter().chain(conflict).collect()
+        let loss =
+            self.has_total_loss.then(|| "--loss 1 drops every packet; one percent is --loss 1%".to_owned());
+        [size, loss, conflict].into_iter().flatten().collect()
     }
 }
 
@@ -73,7 +75,10 @@ pub fn warn_of_mistakes(program: &Path, extent: &Extent) {
     let lint = || {
         let found = with_deep_stack(|| {
             let library = Library::load(&[program.to_owned()])?;
-            Ok((find_mistakes(&library)?, extent.notes(&library)))
+            let (warnings, doubts) = find_mistakes(&library)?;
+            let mut notes = extent.notes(&library);
+            notes.extend(summarize_doubts(&doubts, program));
+            Ok((warnings, notes))
         });
         serde_json::to_vec(&found.unwrap_or_default()).expect("plain data always has a JSON form")
     };
@@ -97,27 +102,41 @@ pub fn warn_of_mistakes(program: &Path, extent: &Extent) {
     }
 }
 
-fn find_mistakes(library: &Library) -> Result<Vec<Warning>, Failure> {
+/// However many possible mistakes there are, they get a single line, because the program may well be correct.
+fn summarize_doubts(doubts: &[String], program: &Path) -> Option<String> {
+    let (first, others) = doubts.split_first()?;
+    let more = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+    Some(format!("possible mistake at {first}; `splay check {}` explains this{more}", program.display()))
+}
+
+/// Returns the certain mistakes, and the first line of each possible one.
+fn find_mistakes(library: &Library) -> Result<(Vec<Warning>, Vec<String>), Failure> {
     // The run reports syntax errors itself, and the other findings are unreliable while a file is missing from the picture.
     if library.sources.iter().any(|(_, source)| source.facts().is_none() || !source.followed()) {
-        return Ok(Vec::new());
+        return Ok(Default::default());
     }
     let all: Vec<usize> = (0..library.sources.len()).collect();
-    let (mut warnings, mut seen) = (Vec::new(), BTreeSet::new());
+    let (mut warnings, mut doubts, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
     for ((path, source), findings) in library.sources.iter().zip(library.check(&all)?) {
         for finding in findings {
-            let is_certain = finding.code.level() == Severity::Warning && !UNCERTAIN.contains(&finding.code);
-            if is_certain && seen.insert(finding.message.clone()) {
-                let headline = format!(
-                    "{}:{}: {} [{}]",
-                    path.display(),
-                    finding.at.line,
-                    finding.message,
-                    finding.code.name()
-                );
+            // The runtime has its own warning about bit operators.
+            let is_wanted = finding.level != Severity::Note && finding.code != FindingKind::BitOperator;
+            if !is_wanted || !seen.insert(finding.message.clone()) {
+                continue;
+            }
+            let headline = format!(
+                "{}:{}: {} [{}]",
+                path.display(),
+                finding.at.line,
+                finding.message,
+                finding.code.name()
+            );
+            if finding.is_certain {
                 warnings.push((headline, details(source, &finding)));
+            } else {
+                doubts.push(headline);
             }
         }
     }
-    Ok(warnings)
+    Ok((warnings, doubts))
 }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::{
-    BOOLEAN, FUNCTION, MAX_MEMBERS, Members, MessageKind, NIL, NODE_VALUE, NUMBER, OwnFunction, TEXT, Table,
-    Types, UNKNOWN, Value, members,
+    BOOLEAN, FUNCTION, MAX_MEMBERS, Members, MessageKind, NIL, NODE_VALUE, NUMBER, OwnFunction, TABLE, TEXT,
+    Table, Types, UNKNOWN, Value, members,
 };
 use crate::names::Names;
 use crate::tree::{Call, Chunk, Expr, ExprKind, Function, Local, Op, Stat, StatKind};
@@ -391,6 +391,7 @@ impl Inference<'_> {
             ExprKind::Call(call) => self.call(expr, call),
             ExprKind::Function(function) => self.function(function),
             ExprKind::Table(items) => self.constructor(expr, items),
+            ExprKind::Binary(Op::Or, left, right) => self.value_if_true(left) | self.expr(right),
             ExprKind::Binary(op, left, right) => {
                 let (left, right) = (self.expr(left), self.expr(right));
                 match op {
@@ -402,10 +403,11 @@ impl Inference<'_> {
                                 ..Value::of(left.types & (NIL | BOOLEAN))
                             }
                     }
-                    Op::Or => left.without_nil() | right,
                     Op::Equality | Op::Order => Value::of(BOOLEAN),
+                    // A metamethod can return anything.
+                    _ if (left | right).may_be(TABLE) => ANYTHING,
                     Op::Concat => Value::of(TEXT),
-                    Op::Add | Op::Modulo | Op::Divide | Op::Arithmetic => Value::of(NUMBER),
+                    _ => Value::of(NUMBER),
                 }
             }
             ExprKind::Not(inner) => {
@@ -422,6 +424,15 @@ impl Inference<'_> {
             self.types.values.insert(std::ptr::from_ref(expr), value);
         }
         value
+    }
+
+    /// The value of an expression in the cases where it counts as true. In `test and a or b`, `test` never is the result.
+    fn value_if_true(&mut self, expr: &Expr) -> Value {
+        if let ExprKind::Binary(Op::And, test, value) = &expr.kind {
+            self.expr(test);
+            return self.expr(value).without_nil();
+        }
+        self.expr(expr).without_nil()
     }
 
     fn index(&mut self, expr: &Expr, object_expr: &Expr, key_expr: &Expr) -> Value {

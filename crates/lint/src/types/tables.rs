@@ -138,8 +138,11 @@ impl Inference<'_> {
         let key = self.expr(key_expr);
         match key_expr.text() {
             Some(name) => self.set_field(object, name, value),
-            // Storing nil adds no key.
-            None if value.types & !NIL == 0 => {}
+            // Storing nil adds no key, but it can remove any field.
+            None if value.types & !NIL == 0 && !key.may_be(TEXT | UNKNOWN) => {}
+            None if value.types & !NIL == 0 => self.update(object, value, |table| {
+                table.fields.values_mut().for_each(|field| *field |= value);
+            }),
             None => self.set_entry(object, key_expr, key, value),
         }
     }
