@@ -22,7 +22,7 @@ end
 function M.main()
   assert(rpc.server(job.me))
   events.sleep(0.3)
-  print("the first one has counted", M.add_at(job.nodes[1], 1))
+  print("node 1's count is", M.add_at(job.nodes[1], 1))
   events.sleep(0.3)
   events.exit()
 end

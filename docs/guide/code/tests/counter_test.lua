@@ -17,7 +17,7 @@ end)
 describe("add_at", function()
   local node = { ip = "127.0.0.1", port = 20000 }
 
-  it("counts at another node", function()
+  it("increments a remote counter", function()
     assert(rpc.server(node))
     counter.count = 0
     expect(counter.add_at(node, 3)).equal(3)
