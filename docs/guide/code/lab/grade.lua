@@ -11,6 +11,7 @@ local CPU_SECONDS = 5 -- per run; a correct submission needs about a tenth of a 
 local OPTIONS = "--groups servers=10,client=1 --sandbox --for 30s --latency 50ms"
   .. " --faults 'at 0s loss 20% between servers and servers'"
 
+local DEFAULT_RUNS = 20 -- with only a few, an unreliable submission can pass by luck
 local MAX_FILE_BLOCKS = 40000 -- about 20 MB, so that endless printing can't fill the disk
 local MAX_DETAILS_BYTES = 200
 local KILLED, FILE_TOO_LARGE = 128 + 9, 128 + 25 -- shell exit statuses for SIGKILL and SIGXFSZ
@@ -175,11 +176,15 @@ local function list_submissions(path)
   return paths
 end
 
-local seeds = arg[2] and { unpack(arg, 2) } or { "1", "2", "3" }
+local seeds = { unpack(arg, 2) }
+if #seeds == 0 then
+  for seed = 1, DEFAULT_RUNS do seeds[seed] = tostring(seed) end
+end
 local is_valid = arg[1] and shell("test -e " .. quoted(arg[1])) == 0
 for _, seed in ipairs(seeds) do is_valid = is_valid and seed:find "^%d+$" ~= nil end
 if not is_valid then
   io.stderr:write "usage: splay lua grade.lua FILE_OR_FOLDER [SEED...]\n"
+  io.stderr:write "Give one existing file or folder, followed by whole numbers.\n"
   os.exit(2)
 end
 
