@@ -1,7 +1,7 @@
 //! Finds calls and messages whose arguments don't fit the function that receives them. Lua silently drops extra arguments, and
 //! fills in missing ones with nil.
 
-use crate::calls::is_remote_call;
+use crate::calls::{RPC_MODULES, is_remote_call};
 use crate::conditions::tested_expressions;
 use crate::tree::{Call, Expr, ExprKind, Function, Item, Local, each_expr};
 use crate::types::{ANY_NUMBER, ANY_TABLE, UNKNOWN};
@@ -10,11 +10,22 @@ use crate::{Finding, FindingKind, View};
 /// Names which show that the author knows that a handler's first parameter is the sender.
 const SENDER_NAMES: [&str; 9] = ["", "from", "sender", "src", "source", "peer", "node", "client", "p"];
 
+/// Common modules that have no methods, besides the modules for remote calls.
+const PLAIN_MODULES: [&str; 6] =
+    ["math", "table", "splay.check", "splay.events", "splay.messages", "splay.misc"];
+
 pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     each_expr(&view.chunk.body, |expr| {
         if let ExprKind::Call(call) = &expr.kind {
-            let checks =
-                [own_call, keyword_arguments, sort_key, thread_arguments, remote_call, dot_as_pattern];
+            let checks = [
+                own_call,
+                module_as_object,
+                keyword_arguments,
+                sort_key,
+                thread_arguments,
+                remote_call,
+                dot_as_pattern,
+            ];
             findings.extend(checks.iter().find_map(|check| check(view, call)));
         }
     });
@@ -59,6 +70,16 @@ fn own_call(view: &View<'_>, call: &Call) -> Option<Finding> {
     };
     // Extra arguments are harmless, and `self` can be the name of an ordinary parameter.
     Some(Finding::new(call.callee.at, FindingKind::Arguments, message, hint).certain_if(given < parameters))
+}
+
+/// Finds `messages:send(...)`.
+fn module_as_object(view: &View<'_>, call: &Call) -> Option<Finding> {
+    let (function, _) = call.method.as_ref().filter(|_| !call.arguments.is_empty())?;
+    let (module, variable) = (view.names.library_name(&call.callee)?, view.text_of(&call.callee)?);
+    let message = format!("the colon passes `{variable}` itself as the first argument of `{function}`");
+    let hint = format!("call a module's functions with a dot: `{variable}.{function}(...)`");
+    (PLAIN_MODULES.contains(&module.as_str()) || RPC_MODULES.contains(&module.as_str()))
+        .then(|| Finding::new(call.callee.at, FindingKind::Arguments, message, hint))
 }
 
 fn keyword_arguments(view: &View<'_>, call: &Call) -> Option<Finding> {

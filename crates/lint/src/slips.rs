@@ -1,7 +1,7 @@
 //! Finds slips that leave a program running with a wrong result: a field or string that is misspelt in one place, a missing key
 //! that is compared with `false`, missing parentheses, an unrounded majority, and swapped arguments.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use splay_model::similarity::most_similar;
 
@@ -13,16 +13,12 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     if !view.is_whole_program() {
         return;
     }
+    misspelt_assignments(view, findings);
     unrounded_majorities(view, findings);
     let mut strings: BTreeMap<String, usize> = BTreeMap::new();
     each_expr(&view.chunk.body, |expr| {
         if let ExprKind::Text(text) = &expr.kind {
             *strings.entry(text.clone()).or_default() += 1;
-        }
-    });
-    each_stat(&view.chunk.body, |stat| {
-        if let StatKind::Assign(targets, values) = &stat.kind {
-            findings.extend(misspelt_update(view, &targets[0], &values[0]));
         }
     });
     each_expr(&view.chunk.body, |expr| match &expr.kind {
@@ -35,24 +31,25 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     });
 }
 
-/// Finds `t.cuont = t.count + 1`.
-fn misspelt_update(view: &View<'_>, target: &Expr, value: &Expr) -> Option<Finding> {
-    let ExprKind::Binary(Op::Add | Op::Arithmetic | Op::Concat, old, _) = &value.kind else { return None };
-    let (ExprKind::Index(table, key), ExprKind::Index(old_table, old_key)) = (&target.kind, &old.kind) else {
-        return None;
-    };
-    let (name, old_name) = (key.text()?, old_key.text()?);
-    if name == old_name || view.text_of(table)? != view.text_of(old_table)? {
-        return None;
-    }
-    most_similar(name, [old_name].into_iter())?;
-    let mut is_read = false;
-    each_index(&view.chunk.body, |_, key, is_target| is_read |= !is_target && key.text() == Some(name));
-    let message = format!("this creates a field `{name}`, which is never read");
-    (!is_read).then(|| {
-        Finding::new(key.at, FindingKind::UnknownField, message, format!("did you mean `{old_name}`?"))
-            .suspicious()
-    })
+/// Finds `t.cuont = ...` in a program that reads `t.count`, but never a field called `cuont`.
+fn misspelt_assignments(view: &View<'_>, findings: &mut Vec<Finding>) {
+    let mut reads = BTreeSet::new();
+    each_index(&view.chunk.body, |table, key, is_target| {
+        reads.extend(key.text().filter(|_| !is_target).map(|name| (view.text_of(table), name.to_owned())));
+    });
+    each_index(&view.chunk.body, |table, key, is_target| {
+        let Some(name) = key.text().filter(|name| is_target && reads.iter().all(|(_, read)| read != name))
+        else {
+            return;
+        };
+        let table = view.text_of(table);
+        let fields = reads.iter().filter(|(other, _)| table.is_some() && *other == table);
+        if let Some(meant) = most_similar(name, fields.map(|(_, field)| field.as_str())) {
+            let message = format!("this creates a field `{name}`, which is never read");
+            let hint = format!("did you mean `{meant}`?");
+            findings.push(Finding::new(key.at, FindingKind::UnknownField, message, hint).suspicious());
+        }
+    });
 }
 
 /// Finds `n / 2 + 1`, unless it's passed to a function such as `math.floor`.

@@ -230,6 +230,9 @@ impl<'a> Line<'a> {
                 "Lua has no keyword arguments; pass the values in order"
             }
             "=" if self.has("= NAME =") => "assignments can't be chained; write `a, b = 0, 0`",
+            "=" if self.find(", NAME =").is_some_and(|at| self.bracket_around(at).is_none()) => {
+                "to assign several variables, list them all on the left: `a, b = 1, 2`"
+            }
             "*" if self.has("( *") || self.has(", *") => {
                 "use `...` for extra parameters, and `unpack(list)` to spread a list"
             }
