@@ -7,6 +7,7 @@ use splay_model::similarity::most_similar;
 
 use crate::calls::{remote_function, remote_name};
 use crate::tree::{Call, Expr, ExprKind, Item, Op, StatKind, each_expr, each_index, each_stat};
+use crate::types::FUNCTION;
 use crate::{Finding, FindingKind, View};
 
 pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
@@ -42,6 +43,11 @@ fn misspelt_assignments(view: &View<'_>, findings: &mut Vec<Finding>) {
         else {
             return;
         };
+        // A class may define methods that this program has no use for.
+        let mut stored = view.types.tables(view.types.of(table)).filter_map(|table| table.fields.get(name));
+        if stored.any(|value| value.is(FUNCTION)) {
+            return;
+        }
         let table = view.text_of(table);
         let fields = reads.iter().filter(|(other, _)| table.is_some() && *other == table);
         if let Some(meant) = most_similar(name, fields.map(|(_, field)| field.as_str())) {
