@@ -24,6 +24,10 @@ const UNASSIGNED: &str = "check the spelling, and that it's assigned before this
 /// Hints that follow from a part of the message alone. The first match wins.
 const BY_MESSAGE: &[(&str, &str)] = &[
     (
+        "not available in the sandbox",
+        "testbeds and `--sandbox` remove the functions that reach outside an instance",
+    ),
+    (
         "attempt to yield across metamethod/C-call boundary",
         "the main chunk cannot wait; put this into `events.run(function() ... end)`",
     ),
