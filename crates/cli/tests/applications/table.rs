@@ -175,6 +175,7 @@ pub const APPLICATIONS: &[Application] = &[
             (&["latency=0.04"], 2, "matrix correct: 2 nodes, 2 pairs"),
             (&["latency=0.04", "length=0.2"], 8, "matrix correct: 8 nodes, 56 pairs"),
         ],
+        real: &[3], // each pair keeps a core busy for two seconds
         ..row("traffic_matrix", "matrix correct: ")
     },
     Application {
