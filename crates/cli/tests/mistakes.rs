@@ -193,6 +193,7 @@ fn a_command_line_that_does_not_fit_is_explained() {
         ("print(tonumber(arg[1]) or 3)", "-- 10 other=1", "not a number", false),
         ("print(misc.time() - misc.time() > 2000)", "", "2000 seconds", true),
         ("print(misc.time() - misc.time() > 2)", "", "seconds", false),
+        ("print(tonumber(arg[0] or 3))", "-- 10", "the program's name", true),
         ("", "--loss 1", "drops every packet", true),
         ("", "--loss 100%", "drops every packet", false),
         ("", "--faults at 0s crash node 1", "in quotes", true),

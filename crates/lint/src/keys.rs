@@ -28,7 +28,8 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
         let is_argument = view.types.of(object).is_argument;
         let finding = match key.text() {
             Some(name) => unknown_field(view, object, key, name)
-                .map(|finding| finding.certain_if(!tested.contains(&std::ptr::from_ref(expr)))),
+                .map(|finding| finding.certain_if(!tested.contains(&std::ptr::from_ref(expr))))
+                .or_else(|| variable_read_as_field(view, object, key, name)),
             None => tuple_key(view, key),
         };
         let finding = finding.or_else(|| wrong_type(view, object, key));
@@ -80,6 +81,22 @@ fn variable_as_field(view: &View<'_>, object: &Expr, key: &Expr, name: &str) -> 
         return None;
     }
     Some(literal_key(view, object, key, name))
+}
+
+/// Finds a read of `t.name` in a program that stores to `t[name]`, but never to `t.name`.
+fn variable_read_as_field(view: &View<'_>, object: &Expr, key: &Expr, name: &str) -> Option<Finding> {
+    let value = view.types.of(object);
+    if !view.facts.local_names.contains(name) || !view.types.is_table(value, |table| table.fields.is_empty())
+    {
+        return None;
+    }
+    let mut is_stored = false;
+    each_index(&view.chunk.body, |table, variable, is_target| {
+        is_stored |= is_target
+            && matches!(variable.kind, ExprKind::Local(local) if view.chunk.locals[local].name == name)
+            && view.types.of(table).shares_table_with(value);
+    });
+    is_stored.then(|| literal_key(view, object, key, name))
 }
 
 fn is_field_read(view: &View<'_>, table: &Expr, name: &str) -> bool {

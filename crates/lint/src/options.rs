@@ -29,6 +29,16 @@ fn delay_of<'a>(names: &Names, expr: &'a Expr) -> Option<(String, &'a Expr)> {
     Some((timer, call.arguments.first()?))
 }
 
+fn why_not_a_number(index: usize, arguments: &[String]) -> Option<String> {
+    let Some(offset) = index.checked_sub(1) else {
+        return Some(
+            "`arg[0]` is the program's name, not a number; the first argument is `arg[1]`".to_owned(),
+        );
+    };
+    let word = arguments.get(offset).filter(|word| word.contains('='))?;
+    Some(format!("`arg[{index}]` is \"{word}\", not a number; `cli.parameters` reads NAME=VALUE"))
+}
+
 pub fn first_conflict(
     chunk: &Chunk,
     names: &Names,
@@ -51,19 +61,16 @@ pub fn first_conflict(
         let (Some(name), Some(operand)) = (names.called_library_name(call), call.arguments.first()) else {
             return;
         };
-        // As in `arg and arg[1]`.
+        // As in `arg and arg[1]`, or `arg[1] or 3`.
         let operand = match &operand.kind {
-            ExprKind::Binary(Op::And, _, right) => right,
+            ExprKind::Binary(Op::And, _, inner) | ExprKind::Binary(Op::Or, inner, _) => inner,
             _ => operand,
         };
         if name == "tonumber"
             && let ExprKind::Index(list, index) = &operand.kind
             && list.global() == Some("arg")
-            && let Some(index) = index.number().filter(|index| *index >= 1.0)
-            && let Some(word) = arguments.get(index as usize - 1).filter(|word| word.contains('='))
+            && let Some(text) = index.number().and_then(|index| why_not_a_number(index as usize, arguments))
         {
-            let text =
-                format!("`arg[{index}]` is \"{word}\", not a number; `cli.parameters` reads NAME=VALUE");
             first.get_or_insert((expr.at, text));
         }
     });

@@ -25,6 +25,7 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     each_expr(&view.chunk.body, |expr| match &expr.kind {
         ExprKind::Binary(Op::Equality, left, right) => {
             findings.extend(capitalized(&strings, right).or_else(|| false_for_missing(view, left, right)));
+            findings.extend(unconverted_argument(view, left).or_else(|| unconverted_argument(view, right)));
         }
         ExprKind::Binary(Op::Or, _, default) => findings.extend(missing_parentheses(default)),
         ExprKind::Call(call) => findings.extend(swapped_arguments(view, call)),
@@ -73,6 +74,16 @@ fn unrounded_majorities(view: &View<'_>, findings: &mut Vec<Finding>) {
         }
         _ => {}
     });
+}
+
+/// Finds an operand of `==` that was set to `arg[1] or 3`, and so is only a number if the argument is left out.
+fn unconverted_argument(view: &View<'_>, operand: &Expr) -> Option<Finding> {
+    let ExprKind::Binary(Op::Or, argument, default) = &view.names.value(operand).kind else { return None };
+    let ExprKind::Index(list, _) = &argument.kind else { return None };
+    let message = "a command-line argument is a string, which never equals a number";
+    (list.global() == Some("arg") && default.number().is_some()).then(|| {
+        Finding::new(argument.at, FindingKind::NeverEqual, message, "convert it with `tonumber`").suspicious()
+    })
 }
 
 /// Finds `count or 0 + 1`.

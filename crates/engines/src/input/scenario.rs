@@ -41,7 +41,7 @@ pub struct ScenarioArgs {
     pub churn: ChurnArgs,
     /// Inject the faults in this script.
     ///
-    /// Give a file, or write the rules inline: 'at 5s crash 1'. See docs/reference/faults.md for the
+    /// Give a file, or write the rules inline: 'at 5s crash node 1'. See docs/reference/faults.md for the
     /// language.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Faults")]
     pub faults: Option<PathBuf>,

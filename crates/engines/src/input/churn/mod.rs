@@ -97,7 +97,8 @@ pub fn read_script(value: &Path) -> Result<(&Path, String), Failure> {
     match value.to_str().filter(|text| is_script_text(text) && !value.exists()) {
         Some(text) => Ok((Path::new("script"), format!("{text}\n"))),
         None if !value.exists() && value.extension().is_none() && value.to_string_lossy().contains(' ') => {
-            let hint = "there is no such file, and an inline rule starts with a time, as in 'at 5s crash 1'";
+            let hint =
+                "there is no such file, and an inline rule starts with a time, as in 'at 5s crash node 1'";
             Err(Failure::Read { path: value.to_owned(), source: std::io::Error::other(hint) })
         }
         None => Ok((value, read(value)?)),
