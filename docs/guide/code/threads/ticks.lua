@@ -11,6 +11,6 @@ end
 events.run(function()
   events.thread(function() tick("slow", 0.25) end)
   events.thread(function() tick("fast", 0.1) end)
-  print("both are there, none has run")
+  print("created both threads")
 end)
-print("no thread is left")
+print("all threads have finished")
