@@ -9,7 +9,8 @@
 --- unresponsive partner immediately. It therefore forgets dead nodes faster, even with H = 0.
 ---
 --- By default, nodes exchange [one-way messages](../messages.md), and the program doesn't need to
---- define a global function. If you set `rpc`, each exchange is a remote call instead:
+--- define a global function. If you set `rpc`, each exchange is a remote call instead, as in the
+--- example below.
 ---
 --- ```lua
 --- local sampling = peer_sampling.new { me = job.me, rpc = rpc }
@@ -30,7 +31,7 @@ local MAX_PUSHES = 3
 ---@class splay.peer_sampling.settings
 ---@field me splay.Node this node; any extra fields are included in the entries that advertise it to
 --- other nodes
----@field rpc table the RPC module to use; omit it to use one-way messages
+---@field rpc? table the RPC module to use; omit it to use one-way messages
 ---@field call string? name of the global function that forwards calls to `answer`; default
 --- "exchange_views". Without `rpc`, this is the message kind for pushes, and replies use the same
 --- kind with "_reply" appended
@@ -197,7 +198,7 @@ function Sampling:stop() require("splay.events").kill(self.ticker) end
 --- `pull` is also false, pushes get no reply, so an unresponsive partner is detected only by the
 --- extra ping that is sent when `rejoin` is enabled.
 ---
---- `sampling:exchange() -- nobody answers: the node is forgotten`
+--- `sampling:exchange() -- the partner doesn't respond, so it's removed from the view`
 --- `#sampling.view  --> 1`
 ---@async
 function Sampling:exchange()
