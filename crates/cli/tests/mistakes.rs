@@ -143,6 +143,16 @@ fn an_inline_fault_without_a_time_is_explained() {
 }
 
 #[test]
+fn a_count_in_an_inline_fault_gets_a_note() {
+    let workspace = Workspace::with("require 'splay.base' events.run(function() events.sleep(2) end)");
+    for (victims, has_note) in [("2", true), ("node 2", false), ("{2}", false), ("50%", false)] {
+        let rule = format!("at 1s crash {victims}");
+        let err = splay(&workspace, &["sim", "app.lua", "-n4", "--faults", &rule]).ended(0).err;
+        assert_eq!(err.contains("write `node 2`"), has_note, "{rule}: {err}");
+    }
+}
+
+#[test]
 fn correct_programs_that_resemble_mistakes_get_no_warning() {
     for program in [
         "local votes = {} function messages.on.vote(from)
@@ -152,6 +162,12 @@ fn correct_programs_that_resemble_mistakes_get_no_warning() {
         "local store = require('splay.layer').new('store'):rpc(1) function store.serve.get() end
          events.thread(function() rpc.call(job.me, 'store.get') end)",
         "for _ = 0, job.total - 1 do print 'x' end",
+        "local log, n = {}, 0 for _ = 1, 3 do n = n + 1 log[n] = n end print(#log)",
+        "local log, n = {}, 1 for _ = 1, 3 do log[n] = n n = n + 1 end print(#log)",
+        "local log, n = {}, 0 local function add() log[n] = n end n = n + 1 add() print(#log)",
+        "local digit = tostring(job.position) print(digit >= '0' and digit <= '9')",
+        "local names = { 'b' .. job.position, 'a' .. job.position } table.sort(names)",
+        "function put() end events.thread(function() rpc.server(job.me) if rpc.acall(job.me, 'put') then print 'ok' end end)",
         "local n = 0 local function step() n = n + 1 return n end while step() < 3 do end",
     ] {
         let outcome =

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::results::lacks_return_true;
 use crate::tree::{
     Expr, ExprKind, Function, Item, Local, StatKind, each_expr, each_index, each_stat, first_results,
 };
@@ -37,11 +38,8 @@ fn callbacks<'a>(view: &'a View<'_>, checks: &[&str]) -> Vec<Option<&'a Function
 }
 
 fn never_true(condition: &Function) -> Option<Finding> {
-    let results = first_results(condition);
-    let falls_through = !matches!(condition.body.last()?.kind, StatKind::Return(_));
-    let only_fails = results.iter().all(|result| matches!(result.kind, ExprKind::Bool(false)));
     let message = "this condition never returns true, and returning nothing counts as a violation";
-    (falls_through && only_fails && !results.is_empty())
+    lacks_return_true(condition)
         .then(|| Finding::new(condition.at, FindingKind::CallResult, message, "end it with `return true`"))
 }
 

@@ -30,7 +30,14 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
                 precautions.insert(&**guard);
             }
         }
-        ExprKind::Binary(Op::Equality, left, right) => findings.extend(never_equal(view, left, right)),
+        ExprKind::Binary(Op::Equality, left, right) => {
+            let finding = never_equal(view, left, right);
+            // In `not a == b`, the real mistake is the precedence.
+            if let (Some(_), ExprKind::Not(inner)) = (&finding, &left.kind) {
+                precautions.insert(&**inner);
+            }
+            findings.extend(finding);
+        }
         _ => {}
     });
     view.each_handler(|_, handler| {
@@ -199,9 +206,12 @@ fn never_equal(view: &View<'_>, left: &Expr, right: &Expr) -> Option<Finding> {
     };
     let finding = |message: &str, hint: &str| finding_if(true, message, hint);
     let either = |holds: &dyn Fn(&Expr, &Expr) -> bool| holds(left, right) || holds(right, left);
-    if matches!(left.kind, ExprKind::Not(_)) && !b.is(BOOLEAN) {
+    if let ExprKind::Not(inner) = &left.kind
+        && !b.is(BOOLEAN)
+    {
         let message = "`not` only applies to the left side, so this compares a boolean";
-        return finding_if(!b.may_be(BOOLEAN | UNKNOWN), message, "write `a ~= b`");
+        let is_certain = !b.may_be(BOOLEAN | UNKNOWN) || always_true(view, inner).is_some();
+        return finding_if(is_certain, message, "write `a ~= b`");
     }
     if either(&|one, other| view.types.of(one).is(POSITION) && other.number() == Some(0.0)) {
         // A variable or parameter may use 0 to stand for no node.

@@ -22,6 +22,7 @@ mod names;
 mod nodes;
 mod operators;
 mod options;
+mod ordering;
 mod printing;
 mod results;
 mod runtime;
@@ -136,6 +137,7 @@ codes! {
     Shadowed "shadowed" Suspicious "a `local` that hides the variable that it should assign";
     Precedence "precedence" Warning "missing parentheses, as in `count or 0 + 1`";
     Fraction "fraction" Suspicious "a majority that isn't rounded, as in `n / 2 + 1`";
+    StringOrder "string-order" Suspicious "numbers that are compared or sorted as strings";
     Clock "clock" Suspicious "`os.clock` or `os.time` where `misc.time` is needed";
     Output "output" Warning "`print` of a table's address, or of unfilled placeholders";
     BitOperator "bit-operator" Warning "`<<`, `&` and the like, which compute with 32 bits";
@@ -296,6 +298,7 @@ impl Source {
             checks::check,
             clocks::check,
             copies::check,
+            ordering::check,
         ] {
             check(&view, &mut findings);
         }

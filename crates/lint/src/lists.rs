@@ -173,8 +173,7 @@ fn not_a_list(view: &View<'_>, precautions: &Precautions, operation: &str, expr:
             "{subject} is filled from index 0, but `{operation}` starts at 1 and misses that element"
         );
         return Some(
-            Finding::new(expr.at, FindingKind::ListIndex, message, "fill it with `for i = 1, n do`")
-                .suspicious(),
+            Finding::new(expr.at, FindingKind::ListIndex, message, "start counting at 1").suspicious(),
         );
     }
     let has_no_numbers = |table: &Table| !table.is_open && !table.keys.may_be(ANY_NUMBER | UNKNOWN);

@@ -2,9 +2,11 @@
 
 use std::collections::HashSet;
 
-use crate::calls::remote_function;
-use crate::conditions::is_used_as_data;
-use crate::tree::{Call, Expr, ExprKind, Local, Op, Stat, StatKind, each_expr, each_stat, first_results};
+use crate::calls::{remote_function, remote_name};
+use crate::conditions::{is_used_as_data, tested_expressions};
+use crate::tree::{
+    Call, Expr, ExprKind, Function, Local, Op, Stat, StatKind, each_expr, each_stat, first_results,
+};
 use crate::types::{TEXT, Table};
 use crate::{Finding, FindingKind, View};
 
@@ -28,6 +30,7 @@ const PURE_STRING_METHODS: [&str; 6] = ["upper", "lower", "sub", "rep", "reverse
 pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     // In these places, a call is often made just for its effect.
     let mut exempt: HashSet<*const Expr> = HashSet::new();
+    let tested = tested_results(view);
     each_stat(&view.chunk.body, |stat| match &stat.kind {
         StatKind::Call(expr) => {
             exempt.insert(expr);
@@ -46,6 +49,9 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
         ExprKind::Call(call) => {
             if !exempt.contains(&std::ptr::from_ref(expr)) {
                 findings.extend(missing(view, expr, call));
+            }
+            if tested.contains(&std::ptr::from_ref(expr)) {
+                findings.extend(never_succeeds(view, expr, call));
             }
             findings.extend(check_without_result(view, call));
             if view.names.called_library_name(call).is_some_and(|name| SCHEDULERS.contains(&name.as_str())) {
@@ -86,6 +92,53 @@ fn missing(view: &View<'_>, expr: &Expr, call: &Call) -> Option<Finding> {
     };
     let message = format!("`{}` doesn't return anything", view.callee_text(call));
     Some(Finding::new(expr.at, FindingKind::CallResult, message, hint))
+}
+
+/// The expressions whose value is tested, either directly or through a variable.
+fn tested_results(view: &View<'_>) -> HashSet<*const Expr> {
+    let mut tested = tested_expressions(&view.chunk.body);
+    let mut variables = HashSet::new();
+    each_expr(&view.chunk.body, |expr| {
+        if let ExprKind::Local(local) = expr.kind
+            && tested.contains(&std::ptr::from_ref(expr))
+        {
+            variables.insert(local);
+        }
+    });
+    each_stat(&view.chunk.body, |stat| {
+        if let StatKind::Local(targets, values) = &stat.kind {
+            let values = targets.iter().zip(values).filter(|(target, _)| variables.contains(target));
+            tested.extend(values.map(|(_, value)| std::ptr::from_ref(value)));
+        }
+    });
+    tested
+}
+
+/// Whether a function returns `false` in some cases, and nothing in all the others.
+pub fn lacks_return_true(function: &Function) -> bool {
+    let results = first_results(function);
+    let falls_through = function.body.last().is_some_and(|last| !matches!(last.kind, StatKind::Return(_)));
+    let only_fails = results.iter().all(|result| matches!(result.kind, ExprKind::Bool(false)));
+    falls_through && only_fails && !results.is_empty()
+}
+
+/// Finds a test of a call whose function has no way to report success.
+fn never_succeeds(view: &View<'_>, expr: &Expr, call: &Call) -> Option<Finding> {
+    let name = match remote_function(view, call) {
+        Some(function) => {
+            // The first result of `acall` isn't the function's.
+            let is_direct = view.names.called_library_name(call)?.ends_with(".call");
+            let is_silent = first_results(function).is_empty() || lacks_return_true(function);
+            remote_name(view, call)?.text().filter(|_| is_direct && is_silent)?.to_owned()
+        }
+        None => {
+            let function = view.types.function(view.types.callee(call))?;
+            lacks_return_true(&function.definition).then(|| view.callee_text(call))?
+        }
+    };
+    let message = format!("`{name}` never returns true, so this call always seems to have failed");
+    let hint = format!("end `{name}` with `return true`");
+    Some(Finding::new(expr.at, FindingKind::CallResult, message, hint).suspicious())
 }
 
 fn called_too_early(view: &View<'_>, scheduler: &Call, argument: &Expr) -> Option<Finding> {

@@ -8,8 +8,14 @@ use crate::names::Module;
 use crate::tree::{Expr, ExprKind, Position, Stat, StatKind, each_expr, each_stat};
 use crate::{Facts, Finding, FindingKind, View};
 
+const RUN_MAIN: &str = "end the program with `events.run(main)`";
+
 pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     findings.extend(never_run(view));
+    findings.extend(unused_main(view).map(|at| {
+        let message = "nothing calls `main`, and Lua doesn't run it automatically";
+        Finding::new(at, FindingKind::NoEventsRun, message, RUN_MAIN).suspicious()
+    }));
     findings.extend(below_run(view));
     unfired_events(view, findings);
 }
@@ -35,7 +41,23 @@ fn never_run(view: &View<'_>) -> Option<Finding> {
     let module = Module::Required(module.to_owned());
     let message =
         format!("`{}.{name}` has no effect, because the program never calls `events.run`", module.shown());
-    Some(Finding::new(at, FindingKind::NoEventsRun, message, "end the program with `events.run()`"))
+    let hint = if unused_main(view).is_some() { RUN_MAIN } else { "end the program with `events.run()`" };
+    Some(Finding::new(at, FindingKind::NoEventsRun, message, hint))
+}
+
+/// Where the program defines a function `main` that it never mentions again.
+fn unused_main(view: &View<'_>) -> Option<Position> {
+    let is_main = |expr: &Expr| view.text_of(expr).as_deref() == Some("main");
+    let mut is_used = !view.is_whole_program();
+    each_expr(&view.chunk.body, |expr| is_used |= is_main(expr) || expr.text() == Some("main"));
+    let definition = view.chunk.body.iter().find(|stat| match &stat.kind {
+        StatKind::LocalFunction(local, _) => view.chunk.locals[*local].name == "main",
+        StatKind::Assign(targets, values) => {
+            is_main(&targets[0]) && matches!(values[0].kind, ExprKind::Function(_))
+        }
+        _ => false,
+    });
+    definition.filter(|_| !is_used).map(|stat| stat.at)
 }
 
 /// `events.run` only returns when all threads have finished, so what follows it comes too late for them.

@@ -4,6 +4,7 @@
 //! Anything that comes from code we can't see is [`UNKNOWN`], and a table that such code can reach is *open*. Checks stay
 //! silent about both, which keeps them from reporting correct programs.
 
+mod counters;
 mod inference;
 mod library;
 mod tables;
@@ -76,12 +77,25 @@ fn members(mut set: Members) -> impl Iterator<Item = usize> {
 /// The one table that stands for all of the job's node tables.
 const NODE_TABLES: Members = 1;
 
+/// A set of ways in which a number or string may have come about, with one bit for each.
+pub type Origins = u8;
+
+/// The literal 0.
+const ZERO: Origins = 1;
+/// A counter whose first value is 0.
+const COUNT_FROM_ZERO: Origins = 1 << 1;
+/// A number that has been converted to a string.
+pub const NUMERAL: Origins = 1 << 2;
+/// A fixed prefix followed by a number, as in `"node" .. position`.
+pub const NUMBERED_NAME: Origins = 1 << 3;
+
 /// Everything that an expression can evaluate to.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Value {
     pub types: TypeSet,
     tables: Members,
     functions: Members,
+    origins: Origins,
     /// It has passed through a function's parameter. A function may well handle more than its current callers pass.
     pub is_argument: bool,
 }
@@ -89,7 +103,15 @@ pub struct Value {
 impl Value {
     const fn of(types: TypeSet) -> Value {
         let tables = if types & NODE_TABLE == 0 { 0 } else { NODE_TABLES };
-        Value { types, tables, functions: 0, is_argument: false }
+        Value { types, tables, functions: 0, origins: 0, is_argument: false }
+    }
+
+    fn with_origin(self, origin: Origins) -> Value {
+        Value { origins: self.origins | origin, ..self }
+    }
+
+    pub fn may_come_from(self, origins: Origins) -> bool {
+        self.origins & origins != 0
     }
 
     /// Whether it has one of these types whenever it isn't nil.
@@ -127,6 +149,7 @@ impl BitOr for Value {
             types: self.types | other.types,
             tables: self.tables | other.tables,
             functions: self.functions | other.functions,
+            origins: self.origins | other.origins,
             is_argument: self.is_argument || other.is_argument,
         }
     }
@@ -148,7 +171,7 @@ pub struct Table {
     pub entries: Value,
     /// It's filled as a list, from index 1.
     pub is_sequence: bool,
-    /// It's filled by a loop that counts from 0.
+    /// Its keys come from a loop or a counter that starts at 0.
     pub starts_at_zero: bool,
     /// It may have numeric keys that got there in some other way.
     pub has_other_numbers: bool,

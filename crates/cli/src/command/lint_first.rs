@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::ArgMatches;
@@ -11,6 +11,7 @@ use clap::parser::ValueSource;
 use splay_engines::failure::{Failure, print_status};
 use splay_engines::shipped;
 use splay_lint::{FindingKind, Severity};
+use splay_model::script::{NodeAmount, NodeSelector, Script};
 use splay_report::warnings::warn;
 use splay_runtime::fork::compute_in_copy;
 
@@ -34,6 +35,8 @@ pub struct Extent {
     has_default_size: bool,
     /// The user wrote `--loss 1`, which is the only whole number that passes for both a fraction and a percentage.
     has_total_loss: bool,
+    /// The count in an inline rule such as 'at 5s crash 3', which is easily taken for a node's number.
+    random_victims: Option<f64>,
     time_limit: Option<Duration>,
     arguments: Vec<String>,
 }
@@ -45,6 +48,9 @@ impl Extent {
         Extent {
             has_default_size: !["instances", "groups", "churn"].into_iter().any(is_given),
             has_total_loss: options.get_raw("loss").is_some_and(|mut words| words.any(|word| word == "1")),
+            random_victims: options
+                .get_one::<PathBuf>("faults")
+                .and_then(|rules| bare_count(rules.to_str()?)),
             time_limit: options.get_one("time_limit").copied().filter(|_| is_given("time_limit")),
             arguments: options.get_many("arguments").into_iter().flatten().cloned().collect(),
         }
@@ -63,8 +69,21 @@ impl Extent {
         });
         let loss =
             self.has_total_loss.then(|| "--loss 1 drops every packet; one percent is --loss 1%".to_owned());
-        [size, loss, conflict].into_iter().flatten().collect()
+        let victims = self.random_victims.map(|count| {
+            format!(
+                "in --faults, `{count}` is a number of random nodes; to name one node, write `node {count}`"
+            )
+        });
+        [size, loss, victims, conflict].into_iter().flatten().collect()
     }
+}
+
+fn bare_count(rules: &str) -> Option<f64> {
+    let script = Script::parse_for_job(rules).ok()?;
+    script.faults.iter().flat_map(|rule| rule.fault.targets()).find_map(|selector| match selector {
+        NodeSelector::Random(NodeAmount::Nodes(count), None) => Some(*count),
+        _ => None,
+    })
 }
 
 pub fn warn_of_mistakes(program: &Path, extent: &Extent) {

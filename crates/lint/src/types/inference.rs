@@ -1,10 +1,11 @@
 //! Follows values through variables, tables, calls and messages, by walking the source until nothing new turns up.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
+use super::counters::reads_before_increment;
 use super::{
-    BOOLEAN, FUNCTION, MAX_MEMBERS, Members, MessageKind, NIL, NODE_VALUE, NUMBER, OwnFunction, TABLE, TEXT,
-    Table, Types, UNKNOWN, Value, members,
+    ANY_NUMBER, BOOLEAN, COUNT_FROM_ZERO, FUNCTION, MAX_MEMBERS, Members, MessageKind, NIL, NODE_VALUE,
+    NUMBER, NUMBERED_NAME, NUMERAL, OwnFunction, TABLE, TEXT, Table, Types, UNKNOWN, Value, ZERO, members,
 };
 use crate::names::Names;
 use crate::tree::{Call, Chunk, Expr, ExprKind, Function, Local, Op, Stat, StatKind};
@@ -52,6 +53,7 @@ pub(super) struct Inference<'a> {
     pub types: Types,
     /// The table that an expression creates.
     pub sites: HashMap<*const Expr, usize>,
+    reads_before_increment: HashSet<*const Expr>,
     /// The number of the function that is being walked.
     function: usize,
     is_last_pass: bool,
@@ -74,6 +76,7 @@ pub fn infer(chunk: &Chunk, names: &Names, visibility: &Visibility<'_>) -> Types
         state,
         types: Types::default(),
         sites: HashMap::new(),
+        reads_before_increment: HashSet::new(),
         function: 0,
         is_last_pass: false,
     };
@@ -263,6 +266,7 @@ impl Inference<'_> {
 /// Statements and expressions.
 impl Inference<'_> {
     fn block(&mut self, block: &[Stat]) {
+        self.reads_before_increment.extend(reads_before_increment(block));
         block.iter().for_each(|stat| self.stat(stat));
     }
 
@@ -301,7 +305,8 @@ impl Inference<'_> {
             }
             StatKind::For(counter, bounds, block) => {
                 self.values(bounds);
-                self.state.locals[*counter] |= Value::of(NUMBER);
+                let origin = if bounds[0].number() == Some(0.0) { COUNT_FROM_ZERO } else { 0 };
+                self.state.locals[*counter] |= Value::of(NUMBER).with_origin(origin);
                 self.types.loop_starts.extend(bounds[0].number().map(|start| (*counter, start)));
                 self.block(block);
             }
@@ -373,10 +378,14 @@ impl Inference<'_> {
     }
 
     pub fn expr(&mut self, expr: &Expr) -> Value {
-        let value = match &expr.kind {
+        let mut value = match &expr.kind {
             ExprKind::Nil => Value::of(NIL),
             ExprKind::Bool(_) => Value::of(BOOLEAN),
+            ExprKind::Number(_) if expr.number() == Some(0.0) => Value::of(NUMBER).with_origin(ZERO),
             ExprKind::Number(_) => Value::of(NUMBER),
+            ExprKind::Text(text) if text.parse::<u32>().is_ok_and(|number| number.to_string() == *text) => {
+                Value::of(TEXT).with_origin(NUMERAL)
+            }
             ExprKind::Text(_) => Value::of(TEXT),
             ExprKind::Dots => ANYTHING,
             ExprKind::Local(local) => self.state.locals[*local],
@@ -393,6 +402,7 @@ impl Inference<'_> {
             ExprKind::Table(items) => self.constructor(expr, items),
             ExprKind::Binary(Op::Or, left, right) => self.value_if_true(left) | self.expr(right),
             ExprKind::Binary(op, left, right) => {
+                let has_prefix = left.text().is_some();
                 let (left, right) = (self.expr(left), self.expr(right));
                 match op {
                     Op::And if left.may_be(UNKNOWN) => right | Value::of(NIL | BOOLEAN),
@@ -406,6 +416,9 @@ impl Inference<'_> {
                     Op::Equality | Op::Order => Value::of(BOOLEAN),
                     // A metamethod can return anything.
                     _ if (left | right).may_be(TABLE) => ANYTHING,
+                    Op::Concat if has_prefix && right.is(ANY_NUMBER) => {
+                        Value::of(TEXT).with_origin(NUMBERED_NAME)
+                    }
                     Op::Concat => Value::of(TEXT),
                     _ => Value::of(NUMBER),
                 }
@@ -420,6 +433,9 @@ impl Inference<'_> {
             }
             ExprKind::Paren(inner) => self.expr(inner),
         };
+        if value.may_come_from(ZERO) && self.reads_before_increment.contains(&std::ptr::from_ref(expr)) {
+            value = value.with_origin(COUNT_FROM_ZERO);
+        }
         if self.is_last_pass {
             self.types.values.insert(std::ptr::from_ref(expr), value);
         }

@@ -3,7 +3,8 @@
 
 use super::inference::{ANYTHING, Inference, Values};
 use super::{
-    BOOLEAN, FUNCTION, NIL, NODE_TABLE, NODE_VALUE, NUMBER, POSITION, TEXT, Table, TypeSet, UNKNOWN, Value,
+    ANY_NUMBER, BOOLEAN, FUNCTION, NIL, NODE_TABLE, NODE_VALUE, NUMBER, NUMERAL, POSITION, TEXT, Table,
+    TypeSet, UNKNOWN, Value,
 };
 use crate::calls::RPC_MODULES;
 use crate::tree::{Call, Expr, ExprKind, Item};
@@ -77,6 +78,7 @@ impl Inference<'_> {
                 self.inherit(first, arguments.get(1));
                 first
             }
+            ("", "tostring") if first.is(ANY_NUMBER) => Value::of(TEXT).with_origin(NUMERAL),
             ("splay.misc", "dup") => first,
             ("splay.misc", "split") => self.new_list(expr, TEXT),
             (_, "call" | "acall" | "ecall") if RPC_MODULES.contains(&module) => {

@@ -2,8 +2,8 @@
 
 use super::inference::{ANYTHING, Inference};
 use super::{
-    ANY_NUMBER, ANY_TABLE, MAX_MEMBERS, NIL, NODE_VALUE, NUMBER, POSITION, TABLE, TEXT, Table, UNKNOWN,
-    Value, members,
+    ANY_NUMBER, ANY_TABLE, COUNT_FROM_ZERO, MAX_MEMBERS, NIL, NODE_VALUE, NUMBER, POSITION, TABLE, TEXT,
+    Table, UNKNOWN, Value, members,
 };
 use crate::tree::{Expr, ExprKind, Item, Op};
 
@@ -92,6 +92,7 @@ impl Inference<'_> {
 
     fn set_entry(&mut self, object: Value, key_expr: &Expr, key: Value, value: Value) {
         let start = match &key_expr.bare().kind {
+            _ if key.may_come_from(COUNT_FROM_ZERO) => Some(0.0),
             ExprKind::Local(local) => self.types.loop_start(*local),
             ExprKind::Binary(Op::Add, left, _) if matches!(left.kind, ExprKind::Length(_)) => Some(1.0),
             _ => key_expr.number().filter(|number| *number >= 1.0),
