@@ -115,7 +115,10 @@ fn an_instance_that_lives_on_without_its_first_thread_is_told() {
     let expected =
         |line: &&str| [1, 2].iter().any(|instance| without_instance(line, *instance) == Some(expected));
     assert_eq!(outcome.err.lines().filter(expected).count(), 1, "{outcome:?}");
-    assert!(outcome.err.contains("  [1] and 1 more: its first thread died and it lived on: "), "{outcome:?}");
+    assert!(
+        outcome.err.contains("  [1] and 1 more: the main thread died, but the instance kept running: "),
+        "{outcome:?}"
+    );
     assert!(workspace.result("instances/2.log").contains("! events.run had started this thread"));
     assert!(workspace.result("events.jsonl").contains("\"lives_on\":true"));
 
@@ -126,7 +129,10 @@ fn an_instance_that_lives_on_without_its_first_thread_is_told() {
          assert(require('splay.rpc').server(job.me))\n  events.sleep(0.1)\n  error('gone')\nend)\nevents.run()",
     );
     let outcome = workspace.run(1, &["--for", "1s"]).ended(1);
-    assert!(outcome.err.contains("  [1] its first thread died and it lived on: "), "{outcome:?}");
+    assert!(
+        outcome.err.contains("  [1] the main thread died, but the instance kept running: "),
+        "{outcome:?}"
+    );
 
     // Nothing is left to run: the instance ends without a message.
     workspace.write("app.lua", "require 'splay.base' events.run(function() error('gone') end)");

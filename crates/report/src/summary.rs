@@ -109,8 +109,10 @@ pub fn short_summary(run_state: &RunState, folder: &Path, failures_shown: bool) 
         let what = match (entry.lived_on, count) {
             (false, 1) => "a thread died".to_owned(),
             (false, _) => format!("threads died ({count})"),
-            (true, 1) => "its first thread died and it lived on".to_owned(),
-            (true, _) => format!("threads died ({count}), its first among them, and it lived on"),
+            (true, 1) => "the main thread died, but the instance kept running".to_owned(),
+            (true, _) => {
+                format!("threads died ({count}), including the main one, but the instance kept running")
+            }
         };
         Some((number, format!("{what}: {first}")))
     });

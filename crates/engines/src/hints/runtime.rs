@@ -100,13 +100,13 @@ const BY_MESSAGE: &[(&str, &str)] = &[
     ),
     (
         "(node expected, got nil)",
-        "there's no such node; node lists run from 1 to `#nodes`, and the next position around a ring is `i % #nodes + 1`",
+        "the list is empty, or the index isn't between 1 and `#nodes`; to wrap around from the last node, use `i % #nodes + 1`",
     ),
     ("(node expected, got number)", "pass a node rather than its position: `messages.nodes()[position]`"),
     ("to 'send' (node expected", "the receiver comes first: `messages.send(node, kind, ...)`"),
     (
         "to 'send' (a node needs",
-        "`messages.send` takes one node; to send to a list of nodes, use `messages.broadcast`",
+        "`messages.send` takes one node; to send to a list of nodes, use `messages.broadcast`, or pick one of them with `list[1]`",
     ),
     (
         "to 'broadcast' (table expected",
