@@ -137,7 +137,8 @@ subjects! {
     rbd + planted_bugs: Subject {
         limits: IN_MEMORY,
         // The judge polls each lost extent for minutes. With all 64, shrinking takes over half an hour.
-        failing_arguments: Some(&["size=327680"]),
+        arguments_for_limits: Some(&["size=131072", "seconds=5", "patience=3"]),
+        arguments_for_bugs: Some(&["size=327680"]),
         quick_runs: 2,
         long_runs: 25,
         ..application("apps/rbd.lua", &[

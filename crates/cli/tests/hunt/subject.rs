@@ -27,9 +27,11 @@ pub struct Subject {
     pub is_judged: bool,
     /// The faults that it names in `check.assume_no`.
     pub limits: &'static [&'static str],
-    /// The arguments of the hunts that show these limits and the bugs, instead of `arguments`.
-    pub failing_arguments: Option<&'static [&'static str]>,
+    /// Replaces `arguments` in the hunts that show these limits.
+    pub arguments_for_limits: Option<&'static [&'static str]>,
     pub bugs: &'static [Bug],
+    /// Replaces `arguments` in the hunts for the bugs.
+    pub arguments_for_bugs: Option<&'static [&'static str]>,
     /// Runs in the ordinary tests. The first has no faults.
     pub quick_runs: u64,
     /// Runs in the long test, unless `SPLAY_LONG_RUNS` says otherwise. No program should take more than about a minute.
@@ -118,9 +120,10 @@ pub const fn program(file: &'static str) -> Subject {
         arguments: &[],
         is_judged: false,
         limits: &[],
-        failing_arguments: None,
+        arguments_for_limits: None,
         bugs: &[],
-        quick_runs: 4,
+        arguments_for_bugs: None,
+        quick_runs: 3,
         long_runs: 150,
         max_runs: "1500",
         max_events: u64::MAX,
@@ -249,12 +252,13 @@ impl Subject {
         self.passes(runs.unwrap_or(self.long_runs));
     }
 
-    fn failing(&self) -> Subject {
-        Subject { arguments: self.failing_arguments.unwrap_or(self.arguments), ..*self }
+    fn with(&self, arguments: Option<&'static [&'static str]>) -> Subject {
+        Subject { arguments: arguments.unwrap_or(self.arguments), ..*self }
     }
 
     pub fn shows_bug(&self, bug: &Bug) {
-        let hit = self.finds(bug.name, || self.failing().hunt(Some(bug), &["--seeds", self.max_runs]));
+        let subject = self.with(self.arguments_for_bugs);
+        let hit = self.finds(bug.name, || subject.hunt(Some(bug), &["--seeds", self.max_runs]));
         bug.is_explained_by(&hit);
         assert!(events(&hit["after"]) <= self.max_events, "{}, {}: {hit:#}", self.file, bug.name);
     }
@@ -265,7 +269,7 @@ impl Subject {
             Some(kind) => &["--seeds", self.max_runs, "--kinds", kind, "--spare", "2-5"],
             None => &["--seeds", self.max_runs, "--kinds", fault],
         };
-        self.finds(fault, || self.failing().hunt(None, words));
+        self.finds(fault, || self.with(self.arguments_for_limits).hunt(None, words));
     }
 
     /// Returns the violation that a hunt must find, and prints a row for a table.

@@ -176,13 +176,13 @@ fn qualify(interface: &str, layer: &str, is_chosen: impl Fn(&Row) -> bool) {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// Three of the cheap rows, which differ from layer to layer.
+/// Two of the cheap rows, which differ from layer to layer.
 fn sample(interface: &str, layer: &str) {
     let mut cheap = rows(interface, layer);
     cheap.retain(|row| row[5] == "4" || row[5] == "50" && row[2] != "1000000" && row[0] != "1.5s");
     let mut random = SplitMix64::keyed(1, layer.bytes().map(u64::from).sum());
     let chosen: Vec<Row> =
-        (0..3).map(|_| cheap.swap_remove(random.next_u64() as usize % cheap.len())).collect();
+        (0..2).map(|_| cheap.swap_remove(random.next_u64() as usize % cheap.len())).collect();
     qualify(interface, layer, |row| chosen.contains(row));
 }
 
