@@ -22,8 +22,8 @@
 --- finished the work, and are lost if the instance crashes first. Changes to files take effect
 --- immediately.
 ---
---- Until the thread next waits, the clock is advanced on the assumption that the processor's
---- speed doesn't change. SPLAY warns you if a `slow` or `pause` fault starts or ends with more than
+--- When it advances the clock, SPLAY assumes that the CPU speed stays the same until the thread
+--- next waits. SPLAY warns you if a `slow` or `pause` fault starts or ends with more than
 --- 10 ms of this work outstanding. To avoid that, call `events.yield` from time to time during long
 --- batches.
 ---
