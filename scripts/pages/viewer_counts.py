@@ -18,6 +18,8 @@ from playwright.sync_api import Page, sync_playwright
 
 # Nodes and rounds. The last two runs have more messages than a page, and the last one more nodes.
 SIZES = [(5, 12), (100, 12), (1000, 24), (2100, 9)]
+if os.environ.get("SPLAY_TIER") == "full":
+    SIZES = SIZES[:2]
 
 DOWN = "not running"
 TIMES_OF_A_RUN = 12

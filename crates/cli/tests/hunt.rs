@@ -1,7 +1,7 @@
 //! Tests `splay hunt`: its options and reports here, and in the modules that it finds planted bugs and reports none in correct programs.
 //!
-//! Each program has a short test and long ones. `scripts/check long -- hunt:: --no-capture`
-//! runs the long ones, and prints a row for each hunt.
+//! The long tier hunts every program and every planted bug; the other tiers hunt a sample.
+//! `scripts/check long -- hunt:: --no-capture` prints a row for each hunt.
 
 mod applications;
 mod byzantine;

@@ -139,7 +139,6 @@ subjects! {
         // The judge polls each lost extent for minutes. With all 64, shrinking takes over half an hour.
         arguments_for_limits: Some(&["size=131072", "seconds=5", "patience=3"]),
         arguments_for_bugs: Some(&["size=327680"]),
-        quick_runs: 2,
         long_runs: 25,
         ..application("apps/rbd.lua", &[
             patched(
@@ -151,7 +150,6 @@ subjects! {
     // The first node may crash only with the map, and an extent needs one member that lives.
     rbd_with_one_crash: Subject {
         words: &["-n", "5", "--failures", "--kinds", "crash", "--spare", "1", "--at-most", "crash:1"],
-        quick_runs: 2,
         long_runs: 25,
         ..application("apps/rbd.lua", &[])
     },
@@ -187,7 +185,6 @@ subjects! {
         patched("a node ranks one side of the ring", "  nodes:rank(function(node) return turn[node] end)\n", "", &["request(|reply("]),
     ]),
     traffic_matrix + planted_bugs: Subject {
-        quick_runs: 2,
         long_runs: 25,
         ..application("apps/traffic_matrix.lua", &[
             patched(
@@ -224,5 +221,12 @@ fn each_application_is_hunted_and_has_a_bug() {
 
 #[test]
 fn a_sample_for_the_quick_tier() {
-    raft::SUBJECT.passes(raft::SUBJECT.quick_runs);
+    raft::SUBJECT.passes(3);
+}
+
+#[test]
+fn the_patches_of_the_planted_bugs_still_apply() {
+    for subject in SUBJECTS {
+        subject.bugs.iter().for_each(|bug| drop(subject.workspace(Some(bug))));
+    }
 }

@@ -59,7 +59,7 @@ fn tolerates_exactly_one_twin(subject: Subject) {
 fn quick() {
     for subject in [PBFT, HOTSTUFF] {
         subject.bugs.iter().for_each(|bug| drop(subject.workspace(Some(bug))));
-        subject.passes(subject.quick_runs);
+        subject.passes(3);
     }
 }
 

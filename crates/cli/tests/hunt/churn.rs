@@ -46,24 +46,6 @@ fn repeat(workspace: &Workspace, command: &Value) -> Outcome {
 }
 
 #[test]
-#[ignore = "full tier: slow"]
-fn joins_and_leaves_are_generated_and_shrunk() {
-    hunt(RING, &["-n5", "--seeds=60"], 0);
-    for (bug, kinds, rule) in
-        [("trusting", &[][..], " leave {"), ("closed", &["--kinds=join,leave"], " join {")]
-    {
-        let (workspace, report) = hunt(RING, &[&["-n5", "--seeds=60"], kinds, &["--", bug]].concat(), 1);
-        let found = &report["violation"];
-        let faults = found["faults"].as_str().unwrap();
-        assert!(faults.lines().count() == 1 && faults.contains(rule), "{found:#}");
-        assert!(found["messages"].to_string().contains(rule), "{found:#}");
-        for command in ["command_line", "original_command_line"] {
-            assert!(repeat(&workspace, &found[command]).ended(1).err.contains("the ring is closed"));
-        }
-    }
-}
-
-#[test]
 fn a_program_gets_no_churn_unless_it_says_so() {
     hunt(&RING.replace("check.tolerates \"join leave\"", ""), &["-n5", "--seeds=60", "--", "trusting"], 0);
 }
@@ -125,6 +107,24 @@ fn shipped_protocols_recover_from_a_start_under_a_wrong_clock() {
 
 mod long {
     use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn joins_and_leaves_are_generated_and_shrunk() {
+        hunt(RING, &["-n5", "--seeds=60"], 0);
+        for (bug, kinds, rule) in
+            [("trusting", &[][..], " leave {"), ("closed", &["--kinds=join,leave"], " join {")]
+        {
+            let (workspace, report) = hunt(RING, &[&["-n5", "--seeds=60"], kinds, &["--", bug]].concat(), 1);
+            let found = &report["violation"];
+            let faults = found["faults"].as_str().unwrap();
+            assert!(faults.lines().count() == 1 && faults.contains(rule), "{found:#}");
+            assert!(found["messages"].to_string().contains(rule), "{found:#}");
+            for command in ["command_line", "original_command_line"] {
+                assert!(repeat(&workspace, &found[command]).ended(1).err.contains("the ring is closed"));
+            }
+        }
+    }
 
     #[test]
     #[ignore = "long tier"]

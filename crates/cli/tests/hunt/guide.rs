@@ -37,7 +37,7 @@ subjects! {
     join: program("docs/guide/code/ring/join.lua"),
     ring: Subject { is_judged: true, ..program("docs/guide/code/ring/ring.lua") },
     stabilize: program("docs/guide/code/ring/stabilize.lua"),
-    failover: Subject { words: &["-n", "4", "--failures", "--sandbox", "--for", "5s"], quick_runs: 2, long_runs: 20, ..program("docs/guide/code/testbed/failover.lua") },
+    failover: Subject { words: &["-n", "4", "--failures", "--sandbox", "--for", "5s"], long_runs: 20, ..program("docs/guide/code/testbed/failover.lua") },
     counter: program("docs/guide/code/tests/counter.lua"),
     periodic: program("docs/guide/code/threads/periodic.lua"),
     race: program("docs/guide/code/threads/race.lua"),

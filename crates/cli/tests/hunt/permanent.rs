@@ -106,14 +106,14 @@ fn the_patches_apply() {
     }
 }
 
-#[test]
-#[ignore = "full tier: slow"]
-fn peer_sampling_has_to_drop_a_dead_partner() {
-    PEER_SAMPLING_BUG.is_found();
-}
-
 mod long {
     use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn peer_sampling_has_to_drop_a_dead_partner() {
+        PEER_SAMPLING_BUG.is_found();
+    }
 
     #[test]
     #[ignore = "long tier"]

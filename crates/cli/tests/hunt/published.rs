@@ -30,12 +30,6 @@ fn hunt(is_chosen: impl Fn(&str) -> bool) {
 
 #[test]
 #[ignore = "full tier: slow"]
-fn an_order_of_messages_and_a_permanent_cut() {
-    hunt(|bug| ["accept_promise", "no_prevote"].contains(&bug));
-}
-
-#[test]
-#[ignore = "full tier: slow"]
 fn no_permanent_cut_keeps_a_client_from_a_working_leader() {
     let workspace = Workspace::with(include_str!("../../../../scripts/bench/bugs/election.lua"));
     Outcome::of(workspace.splay(&["hunt", "app.lua", "-n6", "--permanent", "--seed=90001", "--seeds=60"]))
@@ -44,6 +38,12 @@ fn no_permanent_cut_keeps_a_client_from_a_working_leader() {
 
 mod long {
     use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn an_order_of_messages_and_a_permanent_cut() {
+        hunt(|bug| ["accept_promise", "no_prevote"].contains(&bug));
+    }
 
     #[test]
     #[ignore = "long tier"]

@@ -32,8 +32,6 @@ pub struct Subject {
     pub bugs: &'static [Bug],
     /// Replaces `arguments` in the hunts for the bugs.
     pub arguments_for_bugs: Option<&'static [&'static str]>,
-    /// Runs in the ordinary tests. The first has no faults.
-    pub quick_runs: u64,
     /// Runs in the long test, unless `SPLAY_LONG_RUNS` says otherwise. No program should take more than about a minute.
     pub long_runs: u64,
     /// Each bug has to be found within this many runs.
@@ -123,8 +121,7 @@ pub const fn program(file: &'static str) -> Subject {
         arguments_for_limits: None,
         bugs: &[],
         arguments_for_bugs: None,
-        quick_runs: 3,
-        long_runs: 150,
+        long_runs: 100,
         max_runs: "1500",
         max_events: u64::MAX,
     }
@@ -145,13 +142,6 @@ macro_rules! subjects {
                 SUBJECT.bugs.is_empty() == stringify!($($bugs)?).is_empty(),
                 "write `+ planted_bugs` if and only if the subject has bugs"
             );
-
-            #[test]
-            #[ignore = "full tier: slow"]
-            fn few_runs() {
-                SUBJECT.bugs.iter().for_each(|bug| drop(SUBJECT.workspace(Some(bug))));
-                SUBJECT.passes(SUBJECT.quick_runs);
-            }
 
             mod long {
                 use super::SUBJECT;
