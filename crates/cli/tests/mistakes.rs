@@ -85,6 +85,24 @@ fn run_sim_and_hunt_warn_once_and_carry_on() {
 }
 
 #[test]
+fn submit_warns_too_but_not_about_modules_that_the_testbed_may_have() {
+    let workspace = Workspace::with(&format!("{COUNTS_A_SET}if job.position > 1 then require 'remote' end"));
+    let outcome = splay(
+        &workspace,
+        &["up", "-n", "1", "--exec", env!("CARGO_BIN_EXE_splay"), "submit", "app.lua", "-n1", "--wait"],
+    );
+    let err = outcome.ended(0).err;
+    assert!(err.contains(WARNING) && !err.contains("unknown-module"), "{err}");
+}
+
+#[test]
+fn a_misplaced_not_is_reported_instead_of_its_symptom() {
+    let workspace = Workspace::with("print(not job.position == _G.refuser)");
+    let err = splay(&workspace, &["sim", "app.lua"]).ended(0).err;
+    assert!(err.contains("warning: app.lua:1: `not` only applies") && !err.contains("always-true"), "{err}");
+}
+
+#[test]
 fn linting_changes_nothing_in_a_simulation() {
     let workspace =
         Workspace::with(&format!("{COUNTS_A_SET}require 'splay.base' print({{}}, math.random())\n"));

@@ -29,9 +29,11 @@ type Warning = (String, String);
 /// A program that requires one of these expects other nodes.
 const PEER_LIBRARIES: [&str; 4] = ["splay.messages", "splay.rpc", "splay.urpc", "splay.layer"];
 
-/// The options of `run` and `sim` that can be at odds with a program.
+/// What the command line says about how a program will run.
 #[derive(Debug, Default)]
 pub struct Extent {
+    /// A testbed can have modules that this machine doesn't, such as those named with `--native`.
+    is_submitted: bool,
     has_default_size: bool,
     /// The user wrote `--loss 1`, which is the only whole number that passes for both a fraction and a percentage.
     has_total_loss: bool,
@@ -43,9 +45,15 @@ pub struct Extent {
 
 impl Extent {
     pub fn of(command_line: &ArgMatches) -> Extent {
-        let Some(("run" | "sim", options)) = command_line.subcommand() else { return Extent::default() };
+        let options = match command_line.subcommand() {
+            Some(("run" | "sim", options)) => options,
+            other => {
+                return Extent { is_submitted: matches!(other, Some(("submit", _))), ..Extent::default() };
+            }
+        };
         let is_given = |id: &str| options.value_source(id) == Some(ValueSource::CommandLine);
         Extent {
+            is_submitted: false,
             has_default_size: !["instances", "groups", "churn"].into_iter().any(is_given),
             has_total_loss: options.get_raw("loss").is_some_and(|mut words| words.any(|word| word == "1")),
             random_victims: options
@@ -94,7 +102,7 @@ pub fn warn_of_mistakes(program: &Path, extent: &Extent) {
     let lint = || {
         let found = with_deep_stack(|| {
             let library = Library::load(&[program.to_owned()])?;
-            let (warnings, doubts) = find_mistakes(&library)?;
+            let (warnings, doubts) = find_mistakes(&library, extent)?;
             let mut notes = extent.notes(&library);
             notes.extend(summarize_doubts(&doubts, program));
             Ok((warnings, notes))
@@ -129,7 +137,7 @@ fn summarize_doubts(doubts: &[String], program: &Path) -> Option<String> {
 }
 
 /// Returns the certain mistakes, and the first line of each possible one.
-fn find_mistakes(library: &Library) -> Result<(Vec<Warning>, Vec<String>), Failure> {
+fn find_mistakes(library: &Library, extent: &Extent) -> Result<(Vec<Warning>, Vec<String>), Failure> {
     // The run reports syntax errors itself, and the other findings are unreliable while a file is missing from the picture.
     if library.sources.iter().any(|(_, source)| source.facts().is_none() || !source.followed()) {
         return Ok(Default::default());
@@ -139,7 +147,9 @@ fn find_mistakes(library: &Library) -> Result<(Vec<Warning>, Vec<String>), Failu
     for ((path, source), findings) in library.sources.iter().zip(library.check(&all)?) {
         for finding in findings {
             // The runtime has its own warning about bit operators.
-            let is_wanted = finding.level != Severity::Note && finding.code != FindingKind::BitOperator;
+            let is_wanted = finding.level != Severity::Note
+                && finding.code != FindingKind::BitOperator
+                && !(extent.is_submitted && finding.code == FindingKind::UnknownModule);
             if !is_wanted || !seen.insert(finding.message.clone()) {
                 continue;
             }

@@ -210,6 +210,7 @@ impl Command {
             Command::Sim(args) => Some(&args.world.app),
             Command::Hunt(args) => Some(&args.world.app),
             Command::Explore(args) => Some(&args.world.app),
+            Command::Submit(args) => Some(&args.app),
             _ => None,
         }
     }

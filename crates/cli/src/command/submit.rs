@@ -66,7 +66,7 @@ With --json, each line is an object: first {\"submitted\": ...}, then {\"event\"
 pub struct SubmitArgs {
     /// The application's Lua file.
     #[arg(value_name = "APP.lua", value_parser = program())]
-    app: PathBuf,
+    pub(super) app: PathBuf,
     /// Read options from this TOML file.
     #[arg(long, value_name = "FILE", help_heading = "Run")]
     config: Option<PathBuf>,
