@@ -6,6 +6,7 @@ import shutil
 import unittest
 
 from cluster import ROOT, Cluster, wait_until
+from tiers import long_tier
 
 # docs/reference/machines.md states this time.
 CLEANUP_SECONDS = 60
@@ -118,6 +119,7 @@ class Study(unittest.TestCase):
 
 
 class Machines(Study):
+    @long_tier
     def test_raft_detached_through_a_partition_and_a_restart(self):
         # The name puts this test after the start of all clusters, whose writes would stall Raft's `fsync`.
         self.cluster.write("split.faults", SPLIT)
@@ -173,6 +175,7 @@ class Machines(Study):
         self.cluster.run("kill -KILL $(cat pid)")
         self.assert_nothing_remains()
 
+    @long_tier
     def test_nothing_remains_after_silence(self):
         self.cluster.start(f"splay up {self.on}")
         self.cluster.wait_for_output("Ctrl-C ends it")

@@ -1,13 +1,12 @@
 """Kubernetes with two kubelets. The user has one namespace, under Pod Security `restricted`."""
 
 import json
-import os
 import re
 import subprocess
-import unittest
 
 import common
 from cluster import PROGRAMS, ROOT, SCRIPTS, wait_until
+from tiers import long_tier, select
 
 MANIFESTS = "/mnt/packaging/kubernetes"
 SECURITY = "kubectl label --overwrite namespace research pod-security.kubernetes.io/enforce="
@@ -15,14 +14,9 @@ SECURITY = "kubectl label --overwrite namespace research pod-security.kubernetes
 # The nodes of the test are small.
 SMALL = "sed -E 's/requests: .cpu: [^,]+/requests: {cpu: 10m/; s/replicas: 5/replicas: 2/; s/40/2/; s/gossip/sweep/'"
 
-# The cluster keeps a core busy even while a test waits, so the other tests are in the long tier.
-FULL_TIER = ["test_ring", "test_manifests", "test_nothing_remains_after_kill_9"]
 
-
-def load_tests(loader, tests, _pattern):
-    long_tier = [name for name in loader.getTestCaseNames(Kubernetes) if name not in FULL_TIER]
-    names = {"full": FULL_TIER, "long": long_tier}.get(os.environ.get("SPLAY_TIER"))
-    return tests if names is None else unittest.TestSuite(map(Kubernetes, names))
+def load_tests(loader, _tests, _pattern):
+    return select(loader, Kubernetes)
 
 
 class Kubernetes(common.Machines):
@@ -52,6 +46,16 @@ class Kubernetes(common.Machines):
     def lose_a_machine(self):
         self.cluster.run("kubectl delete $(kubectl get pods -o name | sed -n 1p)")
 
+    # The cluster keeps a core busy even while a test waits.
+    @long_tier
+    def test_hunt(self):
+        super().test_hunt()
+
+    @long_tier
+    def test_sweep_that_loses_a_machine(self):
+        super().test_sweep_that_loses_a_machine()
+
+    @long_tier
     def test_pods_that_cannot_work(self):
         for options, reason in [
             ("--image pause:1", "it has no glibc"),
@@ -62,6 +66,7 @@ class Kubernetes(common.Machines):
             self.assertIn(reason, self.cluster.run(f"splay up --on 'kubernetes:--pods 1 {options}'", status=14))
         self.assert_nothing_remains()
 
+    @long_tier
     def test_a_late_image_and_a_group_on_both_nodes(self):
         on = self.on.replace("plain:1", "late:1 --pods 4")
         self.cluster.start(f"splay run stay.lua -n 4 --groups replicas=2 --for 1s {on}")
@@ -96,6 +101,7 @@ class Kubernetes(common.Machines):
 
         wait_until(are_new, "two new splayds, and no others")
 
+    @long_tier
     def test_manifests(self):
         image = re.search(r"image: (\S+)", (ROOT / "packaging/kubernetes/controller.yaml").read_text())[1]
         self.load_image(image, [self.cluster.folder / "bin" / name for name in PROGRAMS])

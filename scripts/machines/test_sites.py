@@ -4,6 +4,7 @@ import time
 
 import common
 from cluster import wait_until
+from tiers import long_tier, select
 
 NODES = {f"node{number}": 10 + number for number in range(1, 5)}
 
@@ -70,6 +71,10 @@ exit 1
 """
 
 
+def load_tests(loader, _tests, _pattern):
+    return select(loader, Sites)
+
+
 class Sites(common.Study):
     on = "--on ssh:" + ",".join(NODES)
 
@@ -131,6 +136,7 @@ class Sites(common.Study):
         )
         self.assertIn("not linearizable", output)
 
+    @long_tier
     def test_a_detached_sweep_outlives_the_laptop(self):
         self.cluster.run(f"splay experiment run failover.toml {self.on} --detach")
         self.cluster.as_root("ip link set eth0 down")
@@ -156,6 +162,7 @@ class Sites(common.Study):
         self.assert_nothing_remains()
         self.assertIn("expired", self.cluster.run("splay follow", status=14))
 
+    @long_tier
     def test_odd_logins_over_a_slow_uplink(self):
         for host, options in [("node1", "size=1m"), ("node2", "noexec")]:
             self.change(host, f"mount -t tmpfs -o uid=tester,{options} home /home/tester", "umount -l /home/tester")
@@ -173,6 +180,7 @@ class Sites(common.Study):
         self.cluster.run("splay run hidden.lua -n 1 --on ssh:node1 --detach")
         self.assertIn("couldn't find `.settings`; --detach", self.cluster.run("splay follow"))
 
+    @long_tier
     def test_results_arrive_once_a_full_disk_has_room(self):
         self.change(
             "front", "mount --mkdir -t tmpfs -o size=200m,uid=tester,mode=700 small /tmp/small", "umount -l /tmp/small"

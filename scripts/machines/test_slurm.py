@@ -2,6 +2,11 @@
 
 import common
 from cluster import wait_until
+from tiers import long_tier, select
+
+
+def load_tests(loader, _tests, _pattern):
+    return select(loader, Slurm)
 
 
 class Slurm(common.Machines):
@@ -34,6 +39,7 @@ class Slurm(common.Machines):
         self.cluster.run("kill -KILL $(cat pid)")
         self.assert_nothing_remains()
 
+    @long_tier
     def test_run_stops_before_the_time_limit(self):
         self.cluster.write("save.lua", 'io.open("results/kept", "w"):write("yes") ' + common.STAY)
         output = self.cluster.run(

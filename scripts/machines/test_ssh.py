@@ -5,6 +5,7 @@ import shutil
 
 import common
 from cluster import ROOT, wait_until
+from tiers import long_tier, select
 
 # Each life sends 100 bytes, measures its position, and leaves the text of a sent file.
 LIVES = """
@@ -39,6 +40,10 @@ SYSTEMCTL = """#!/bin/sh
 echo "$1" >>/tmp/systemctl.log
 [ "$1" != restart ] || setsid -f runuser -u splayd splayd run >/dev/null 2>&1 </dev/null
 """
+
+
+def load_tests(loader, _tests, _pattern):
+    return select(loader, Ssh)
 
 
 class Ssh(common.Machines):
@@ -128,6 +133,7 @@ class Ssh(common.Machines):
         self.assertEqual(len(drawn), 12)
         self.assertRegex(self.cluster.read("runs/greet/latest/summary.txt"), "lost +4 instances")
 
+    @long_tier
     def test_a_lost_machine_does_not_lengthen_a_run(self):
         self.cluster.start("splay run stay.lua -n 2 --for 5s --topology star:n=2 --on ssh:node1,node2")
         wait_until(lambda: self.cluster.read("log").count("staying") == 2, "the starts")
@@ -135,6 +141,7 @@ class Ssh(common.Machines):
         self.assertRegex(self.cluster.wait_for_status(1), r"2 instances in [5-9]\.\d+ s.*1 lost")
         self.assertEqual(len(self.rows("runs/stay/latest/places.csv")), 2)
 
+    @long_tier
     def test_a_run_ends_before_the_timeout_of_a_silent_machine(self):
         self.cluster.start("splay run stay.lua -n 2 --for 8s --on ssh:node1,node2")
         wait_until(lambda: self.cluster.read("log").count("staying") == 2, "the starts")
@@ -144,6 +151,7 @@ class Ssh(common.Machines):
         self.assertEqual((summary["status"], summary["failed"]), (1, 1))
         self.assertLess(summary["mean_live"], 1.95)
 
+    @long_tier
     def test_an_unreachable_machine_keeps_to_the_time_limit(self):
         self.cluster.start("splay run stay.lua -n 2 --for 5s --on ssh:node1,node2")
         wait_until(lambda: self.cluster.read("log").count("staying") == 2, "the starts")
@@ -152,6 +160,7 @@ class Ssh(common.Machines):
         self.assertRegex(self.cluster.wait_for_status(16), r"2 instances in [5-7]\.\d+ s")
         self.assertEqual({outage["machine"] for outage in self.summary("stay")["outages"]}, {"node1", "node2"})
 
+    @long_tier
     def test_churn_that_an_outage_prevents_is_reported(self):
         self.cluster.write("trace", "0 8 9\n0 8 9\n")
         self.cluster.start("splay run stay.lua --churn trace --for 15s --on ssh:node1,node2")
@@ -203,6 +212,7 @@ class Ssh(common.Machines):
         self.cluster.run(f"splay experiment run jobs.toml {self.on}")
         self.assertEqual([float(row["position"]) for row in self.rows("runs/experiments/jobs/runs.csv")], [2, 3])
 
+    @long_tier
     def test_a_hunt_survives_a_cut_cable(self):
         self.cluster.start(f"splay hunt raft -n 3 --for 10s --seeds 100 --json {self.on}")
         self.cluster.wait_for_output("on 3 machines")
@@ -211,6 +221,7 @@ class Ssh(common.Machines):
         self.assertEqual(json.loads(self.cluster.read("runs/raft/latest/hunt.json"))["runs"], 100)
         wait_until(lambda: all("sshd" in line for line in self.cluster.leftovers()), "the end of the agent")
 
+    @long_tier
     def test_install_splayd(self):
         (self.cluster.folder / "scripts").mkdir()
         shutil.copy(ROOT / "scripts/install-splayd", self.cluster.folder / "scripts")

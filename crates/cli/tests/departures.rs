@@ -140,45 +140,6 @@ fn under_churn_a_killed_splayds_instances_move_and_are_found() {
 
 #[test]
 #[ignore = "full tier: runs in real time"]
-fn a_splayd_killed_while_a_job_loads_does_not_stop_it() {
-    let workspace = Workspace::new();
-    // This program takes a while to load.
-    let mut program = String::from("require 'splay.base'\n");
-    for number in 0..60_000 {
-        program.push_str(&format!("do local function f() return {number} + {number} * 2 end end\n"));
-    }
-    program.push_str("print('here ' .. job.position .. ' of ' .. #job.nodes)\n");
-    workspace.write("large.lua", &program);
-    // The kill must arrive between the first and the last splayd that has loaded: try it later each time
-    // until it does.
-    let script = "\
-        for pause in 0 0.1 0.2 0.3 0.4 0.5 0.6 0.8 1 1.2 1.5 2 2.5 3 0.05 0.15 0.25 0.35 0.45 0.55; do\n\
-          id=$(splay submit large.lua -n 60 --detach)\n\
-          sleep $pause\n\
-          kill -9 $(cat $SPLAY_UP/splayd-1.pid)\n\
-          splay logs $id -f > lines\n\
-          splay job $id --json > job.json\n\
-          tr -d ' \\n' < job.json > flat\n\
-          grep -q '\"state\":\"loading\".*\"state\":\"deploying\"' flat && exit 0\n\
-          until splay nodes | grep -c online | grep -q 3; do sleep 0.1; done\n\
-        done\n\
-        exit 99\n";
-    inside(&workspace, 3, script).ended(0);
-    let job: serde_json::Value = serde_json::from_str(&workspace.read("job.json")).expect("JSON");
-    assert_eq!((&job["state"], &job["finished"]), (&"ended".into(), &60.into()), "{job:#}");
-    let mut states: Vec<&str> = job["history"]
-        .as_array()
-        .expect("a list")
-        .iter()
-        .filter_map(|event| event["state"].as_str())
-        .collect();
-    states.dedup();
-    assert_eq!(states, ["deploying", "loading", "deploying", "loading", "starting", "running", "ended"]);
-    assert_eq!(workspace.read("lines").lines().filter(|line| line.ends_with(" of 60")).count(), 60);
-}
-
-#[test]
-#[ignore = "full tier: runs in real time"]
 fn a_blacklist_holds_at_once() {
     let workspace = Workspace::new();
     workspace.write(
@@ -228,4 +189,47 @@ fn a_line_does_not_wait_for_the_next_one() {
         splay kill $id\n"
     );
     inside(&workspace, 1, &script).ended(0);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn a_splayd_killed_while_a_job_loads_does_not_stop_it() {
+        let workspace = Workspace::new();
+        // This program takes a while to load.
+        let mut program = String::from("require 'splay.base'\n");
+        for number in 0..60_000 {
+            program.push_str(&format!("do local function f() return {number} + {number} * 2 end end\n"));
+        }
+        program.push_str("print('here ' .. job.position .. ' of ' .. #job.nodes)\n");
+        workspace.write("large.lua", &program);
+        // The kill must arrive between the first and the last splayd that has loaded: try it later each time
+        // until it does.
+        let script = "\
+        for pause in 0 0.1 0.2 0.3 0.4 0.5 0.6 0.8 1 1.2 1.5 2 2.5 3 0.05 0.15 0.25 0.35 0.45 0.55; do\n\
+          id=$(splay submit large.lua -n 60 --detach)\n\
+          sleep $pause\n\
+          kill -9 $(cat $SPLAY_UP/splayd-1.pid)\n\
+          splay logs $id -f > lines\n\
+          splay job $id --json > job.json\n\
+          tr -d ' \\n' < job.json > flat\n\
+          grep -q '\"state\":\"loading\".*\"state\":\"deploying\"' flat && exit 0\n\
+          until splay nodes | grep -c online | grep -q 3; do sleep 0.1; done\n\
+        done\n\
+        exit 99\n";
+        inside(&workspace, 3, script).ended(0);
+        let job: serde_json::Value = serde_json::from_str(&workspace.read("job.json")).expect("JSON");
+        assert_eq!((&job["state"], &job["finished"]), (&"ended".into(), &60.into()), "{job:#}");
+        let mut states: Vec<&str> = job["history"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .filter_map(|event| event["state"].as_str())
+            .collect();
+        states.dedup();
+        assert_eq!(states, ["deploying", "loading", "deploying", "loading", "starting", "running", "ended"]);
+        assert_eq!(workspace.read("lines").lines().filter(|line| line.ends_with(" of 60")).count(), 60);
+    }
 }

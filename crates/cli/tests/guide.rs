@@ -73,15 +73,31 @@ fn every_page_and_every_program_has_its_place() {
     }
 }
 
+/// Pages whose commands compute for half a minute.
+const COSTLY: [&str; 2] = ["own-layer", "propagation"];
+
 #[test]
 #[ignore = "full tier: runs in real time"]
-fn all_of_the_guide_runs() {
-    // Each page takes a while, mostly waiting.
-    let mut pages = pages();
-    if let Some(name) = selected() {
-        pages.retain(|page| page.path.file_stem().is_some_and(|stem| *stem == *name));
-        assert!(!pages.is_empty(), "no page {name}");
+fn the_guide_runs() {
+    match selected() {
+        Some(name) => run_pages(|page| page == name),
+        None => run_pages(|page| !COSTLY.contains(&page)),
     }
+}
+
+mod long {
+    #[test]
+    #[ignore = "long tier"]
+    fn the_costly_pages_of_the_guide_run() {
+        super::run_pages(|page| super::COSTLY.contains(&page));
+    }
+}
+
+/// Runs the chosen pages side by side, since most of them wait.
+fn run_pages(is_chosen: impl Fn(&str) -> bool) {
+    let mut pages = pages();
+    pages.retain(|page| page.path.file_stem().and_then(|stem| stem.to_str()).is_some_and(&is_chosen));
+    assert!(!pages.is_empty(), "the guide has no such page");
     let failures: Vec<String> = std::thread::scope(|scope| {
         let running: Vec<_> = pages.into_iter().map(|page| scope.spawn(move || run(&page).err())).collect();
         running.into_iter().filter_map(|thread| thread.join().expect("no page panics")).collect()

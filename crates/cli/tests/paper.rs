@@ -75,29 +75,6 @@ fn every_number_equals_that_of_pandas() {
 
 #[test]
 #[ignore = "full tier: needs other programs, or root"]
-fn matplotlib_draws_the_numbers_of_the_csv() {
-    let Some(python) = python_with("pandas, matplotlib") else { return };
-    let plots = [
-        "x = 'protocol'\ny = 'noise'\npanels = 'clients'",
-        "x = 'noise'\ny = 'delay'\nalong = 'clients'\nby = 'protocol'\nlog = 'y'\ny_unit = 'B'",
-        "cdf = 'noise'\nby = 'clients'\npanels = 'protocol'\nreference = { uniform = 'x' }",
-        "histogram = 'noise'\nbin = 0.25\nby = 'clients'\nonly = { protocol = '=push' }",
-    ];
-    let workspace =
-        workspace(&plots.iter().fold(EXPERIMENT.to_owned(), |all, plot| all + "\n[[plot]]\n" + plot));
-    experiment(&workspace, "run", &[]).ended(0);
-    assert!(!workspace.path().join(RESULTS).join("plot-1.py").exists());
-    experiment(&workspace, "show", &["--matplotlib"]).ended(0);
-    let drawn = tool(&workspace, &python, &[&format!("{SCRIPTS}/scripts.py"), RESULTS]).ended(0);
-    assert_eq!(
-        (rows(&drawn).len(), rows(&drawn)[0]),
-        (5, "plot-1.py; =push; α\\$ \"pull\" \\$"),
-        "{drawn:#?}"
-    );
-}
-
-#[test]
-#[ignore = "full tier: needs other programs, or root"]
 fn tables_have_the_labels_and_units_of_the_plot() {
     let workspace = workspace(EXPERIMENT);
     assert!(experiment(&workspace, "run", &[]).ended(0).out.contains(" 0.002 ± 0\n"));
@@ -185,42 +162,69 @@ fn a_wrong_table_is_named_with_its_line() {
     }
 }
 
-#[test]
-#[ignore = "full tier: needs other programs, or root"]
-fn pdflatex_compiles_every_level_and_the_text_can_be_searched() {
-    if !is_installed("pdflatex") || !is_installed("pdftotext") {
-        return;
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn matplotlib_draws_the_numbers_of_the_csv() {
+        let Some(python) = python_with("pandas, matplotlib") else { return };
+        let plots = [
+            "x = 'protocol'\ny = 'noise'\npanels = 'clients'",
+            "x = 'noise'\ny = 'delay'\nalong = 'clients'\nby = 'protocol'\nlog = 'y'\ny_unit = 'B'",
+            "cdf = 'noise'\nby = 'clients'\npanels = 'protocol'\nreference = { uniform = 'x' }",
+            "histogram = 'noise'\nbin = 0.25\nby = 'clients'\nonly = { protocol = '=push' }",
+        ];
+        let workspace =
+            workspace(&plots.iter().fold(EXPERIMENT.to_owned(), |all, plot| all + "\n[[plot]]\n" + plot));
+        experiment(&workspace, "run", &[]).ended(0);
+        assert!(!workspace.path().join(RESULTS).join("plot-1.py").exists());
+        experiment(&workspace, "show", &["--matplotlib"]).ended(0);
+        let drawn = tool(&workspace, &python, &[&format!("{SCRIPTS}/scripts.py"), RESULTS]).ended(0);
+        assert_eq!(
+            (rows(&drawn).len(), rows(&drawn)[0]),
+            (5, "plot-1.py; =push; α\\$ \"pull\" \\$"),
+            "{drawn:#?}"
+        );
     }
-    // ASCII, Latin, Greek, punctuation, arrows and mathematics, in levels of 300 characters.
-    let ranges =
-        ['\u{1}'..='\u{24f}', '\u{370}'..='\u{3ff}', '\u{2000}'..='\u{22ff}', '\u{2308}'..='\u{230b}'];
-    let characters: Vec<char> = ranges.into_iter().flatten().chain(['◇', '平']).collect();
-    let code = |character: &char| format!("\\u{:04x}", u32::from(*character));
-    let mut names: Vec<String> =
-        characters.chunks(300).map(|chunk| chunk.iter().map(code).collect()).collect();
-    names.extend(["[0,10)", "*", "--fast", "two\\nlines", "\\\\input{x}"].map(str::to_owned));
-    let levels: Vec<String> =
-        names.iter().enumerate().map(|(at, name)| format!("\"{name}\" = {at}")).collect();
-    let workspace = workspace(&format!(
-        "app = 'app.lua'\nseeds = '1-2'\n[arguments]\nprotocol = {{ {} }}\n\
+
+    #[test]
+    #[ignore = "long tier"]
+    fn pdflatex_compiles_every_level_and_the_text_can_be_searched() {
+        if !is_installed("pdflatex") || !is_installed("pdftotext") {
+            return;
+        }
+        // ASCII, Latin, Greek, punctuation, arrows and mathematics, in levels of 300 characters.
+        let ranges =
+            ['\u{1}'..='\u{24f}', '\u{370}'..='\u{3ff}', '\u{2000}'..='\u{22ff}', '\u{2308}'..='\u{230b}'];
+        let characters: Vec<char> = ranges.into_iter().flatten().chain(['◇', '平']).collect();
+        let code = |character: &char| format!("\\u{:04x}", u32::from(*character));
+        let mut names: Vec<String> =
+            characters.chunks(300).map(|chunk| chunk.iter().map(code).collect()).collect();
+        names.extend(["[0,10)", "*", "--fast", "two\\nlines", "\\\\input{x}"].map(str::to_owned));
+        let levels: Vec<String> =
+            names.iter().enumerate().map(|(at, name)| format!("\"{name}\" = {at}")).collect();
+        let workspace = workspace(&format!(
+            "app = 'app.lua'\nseeds = '1-2'\n[arguments]\nprotocol = {{ {} }}\n\
          [[plot]]\ncdf = 'noise'\ntitle = 'Größe ≤ 10'\nonly = {{ protocol = '*' }}\ny_label = 'upright words'\n\
          [[table]]\ncolumns = ['noise', 'availability']\nlabels = {{ availability = {{ times = 1e-12 }} }}\n\
          [[table]]\ncolumns = ['noise', 'delay']\nacross = 'protocol'\n",
-        levels.join(", ")
-    ));
-    experiment(&workspace, "run", &[]).ended(0);
-    let shown = experiment(&workspace, "show", &["--format=latex"]).ended(0);
-    assert!(shown.out.is_ascii() && shown.err.contains("pdflatex lacks the characters"), "{shown:#?}");
-    // The second table is only set, because no page is as wide.
-    let document = format!(
-        "\\documentclass{{article}}\\usepackage{{graphicx}}\\tracinglostchars=3\\begin{{document}}\n\
+            levels.join(", ")
+        ));
+        experiment(&workspace, "run", &[]).ended(0);
+        let shown = experiment(&workspace, "show", &["--format=latex"]).ended(0);
+        assert!(shown.out.is_ascii() && shown.err.contains("pdflatex lacks the characters"), "{shown:#?}");
+        // The second table is only set, because no page is as wide.
+        let document = format!(
+            "\\documentclass{{article}}\\usepackage{{graphicx}}\\tracinglostchars=3\\begin{{document}}\n\
          \\includegraphics{{{RESULTS}/plot-1.pdf}}\n\n\\input{{{RESULTS}/table-1.tex}}\n\
          \\setbox0\\vbox{{\\input{{{RESULTS}/table-2.tex}}}}\\end{{document}}\n"
-    );
-    workspace.write("paper.tex", &document);
-    tool(&workspace, "pdflatex", &["-interaction=nonstopmode", "-halt-on-error", "paper.tex"]).ended(0);
-    let text = tool(&workspace, "pdftotext", &["paper.pdf", "-"]).ended(0);
-    for part in ["Größe ≤ 10", "upright words", "[0,10)", "--fast", "two; lines", "\\input{x}"] {
-        assert!(text.out.contains(part) && text.err.is_empty(), "{part}: {text:#?}");
+        );
+        workspace.write("paper.tex", &document);
+        tool(&workspace, "pdflatex", &["-interaction=nonstopmode", "-halt-on-error", "paper.tex"]).ended(0);
+        let text = tool(&workspace, "pdftotext", &["paper.pdf", "-"]).ended(0);
+        for part in ["Größe ≤ 10", "upright words", "[0,10)", "--fast", "two; lines", "\\input{x}"] {
+            assert!(text.out.contains(part) && text.err.is_empty(), "{part}: {text:#?}");
+        }
     }
 }

@@ -29,19 +29,6 @@ fn a_job_that_lost_its_threads_is_no_success() {
 
 #[test]
 #[ignore = "full tier: runs in real time"]
-fn all_lines_come_although_the_job_has_long_ended() {
-    let workspace = Workspace::new();
-    workspace.write("many.lua", "for n = 1, 20000 do print(n) end");
-    // The reader stops near the end, when the command knows that the job has ended. It stops for longer than the command waits
-    // for further lines.
-    let script =
-        "splay submit many.lua -n 20 --wait | awk 'NR == 390000 { system(\"sleep 13\") } END { print NR }'";
-    let outcome = inside(&workspace, 2, script).ended(0);
-    assert_eq!(outcome.out.trim(), "400000", "{outcome:#?}");
-}
-
-#[test]
-#[ignore = "full tier: runs in real time"]
 fn no_instance_counts_twice_after_a_splayd_has_crashed() {
     let workspace = Workspace::new();
     workspace.write("alive.lua", "require 'splay.base' events.run(function() events.sleep(60) end)");
@@ -251,4 +238,20 @@ fn a_huge_file_is_refused_before_it_is_read() {
     let outcome = inside(&workspace, 1, script).ended(0);
     assert_eq!(outcome.out, "9\n", "{outcome:#?}");
     assert!(outcome.err.contains("max_upload_bytes); the largest file is huge.bin"), "{outcome:#?}");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn all_lines_come_although_the_job_has_long_ended() {
+        let workspace = Workspace::new();
+        workspace.write("many.lua", "for n = 1, 20000 do print(n) end");
+        // The reader stops near the end, when the command knows that the job has ended. It stops for longer than the command waits
+        // for further lines.
+        let script = "splay submit many.lua -n 20 --wait | awk 'NR == 390000 { system(\"sleep 13\") } END { print NR }'";
+        let outcome = inside(&workspace, 2, script).ended(0);
+        assert_eq!(outcome.out.trim(), "400000", "{outcome:#?}");
+    }
 }

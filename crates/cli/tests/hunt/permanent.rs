@@ -2,8 +2,8 @@
 
 use super::subject::{Bug, Subject, patched, program};
 
-/// Runs in the ordinary tests. About half of them have permanent faults.
-const QUICK_RUNS: &str = "8";
+/// Runs for a correct program. About half of them have permanent faults.
+const RUNS: &str = "8";
 
 /// Greatest number of runs for a bug.
 const MAX_RUNS: &str = "200";
@@ -19,7 +19,7 @@ const fn byzantine(file: &'static str) -> Subject {
 }
 
 fn recovers(subject: &Subject, check: &str) {
-    let (outcome, report) = subject.hunt(None, &["--permanent", "--seeds", QUICK_RUNS]);
+    let (outcome, report) = subject.hunt(None, &["--permanent", "--seeds", RUNS]);
     assert_eq!(outcome.status, Some(0), "{}: {outcome:#?}", subject.file);
     let checks = report["checks"].as_array().expect("a list of checks");
     assert!(checks.iter().any(|one| one["name"] == check && one["state"] == "held"), "{report:#}");
@@ -27,9 +27,9 @@ fn recovers(subject: &Subject, check: &str) {
 }
 
 macro_rules! recoveries {
-    ($($name:ident: $subject:expr, $check:expr;)*) => {
+    (#[$tier:meta] $($name:ident: $subject:expr, $check:expr;)*) => {
         $(#[test]
-        #[ignore = "full tier: slow"]
+        #[$tier]
         fn $name() {
             recovers(&$subject, $check);
         })*
@@ -37,20 +37,10 @@ macro_rules! recoveries {
 }
 
 recoveries! {
+    #[ignore = "full tier: slow"]
     chord: program("apps/chord.lua"), RING;
     cyclon: program("apps/cyclon.lua"), VIEWS;
-    gossipsub: program("apps/gossipsub.lua"), "messages reach all peers";
-    hotstuff: byzantine("apps/hotstuff.lua"), LOG;
-    hyparview: program("apps/hyparview.lua"), BROADCASTS;
-    kademlia: program("apps/kademlia.lua"), "lookups find the closest nodes";
-    pastry: program("apps/pastry.lua"), "the leaf sets are right";
-    pbft: byzantine("apps/pbft.lua"), LOG;
-    peersampling: program("apps/peersampling.lua"), VIEWS;
-    plumtree: program("apps/plumtree.lua"), BROADCASTS;
     raft: program("apps/raft.lua"), LOG;
-    scribe: program("apps/scribe.lua"), "multicasts reach all members";
-    splitstream: program("apps/splitstream.lua"), "all have the file";
-    tman: program("apps/tman.lua"), "the shape is right";
 }
 
 /// A bug that violates a convergence check if a fault of some kind never ends.
@@ -108,6 +98,21 @@ fn the_patches_apply() {
 
 mod long {
     use super::*;
+
+    recoveries! {
+        #[ignore = "long tier"]
+        gossipsub: program("apps/gossipsub.lua"), "messages reach all peers";
+        hotstuff: byzantine("apps/hotstuff.lua"), LOG;
+        hyparview: program("apps/hyparview.lua"), BROADCASTS;
+        kademlia: program("apps/kademlia.lua"), "lookups find the closest nodes";
+        pastry: program("apps/pastry.lua"), "the leaf sets are right";
+        pbft: byzantine("apps/pbft.lua"), LOG;
+        peersampling: program("apps/peersampling.lua"), VIEWS;
+        plumtree: program("apps/plumtree.lua"), BROADCASTS;
+        scribe: program("apps/scribe.lua"), "multicasts reach all members";
+        splitstream: program("apps/splitstream.lua"), "all have the file";
+        tman: program("apps/tman.lua"), "the shape is right";
+    }
 
     #[test]
     #[ignore = "long tier"]

@@ -186,13 +186,14 @@ fn sample(interface: &str, layer: &str) {
     qualify(interface, layer, |row| chosen.contains(row));
 }
 
+/// The full tier samples the first layer of each interface.
 macro_rules! layers {
     ($($interface:ident: $($layer:ident)*;)*) => {
-        $($(#[test]
+        $(#[test]
         #[ignore = "full tier: slow"]
-        fn $layer() {
-            sample(stringify!($interface), stringify!($layer));
-        })*)*
+        fn $interface() {
+            sample(stringify!($interface), [$(stringify!($layer)),*][0]);
+        })*
 
         mod long {
             $($(#[test]
@@ -206,7 +207,7 @@ macro_rules! layers {
 
 layers! {
     membership: cyclon hyparview peersampling;
-    broadcast: rumor plumtree gossipsub scribe;
-    routing: chord pastry kademlia;
+    broadcast: plumtree rumor gossipsub scribe;
+    routing: kademlia chord pastry;
     log: raft pbft hotstuff;
 }

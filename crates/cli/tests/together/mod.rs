@@ -30,22 +30,6 @@ fn splay(workspace: &Workspace, line: &str, more: &[&str]) -> Outcome {
 }
 
 #[test]
-#[ignore = "full tier: needs other programs, or root"]
-fn the_evaluation_of_the_guide_has_the_numbers_of_pandas() {
-    let Some(python) = python_with("pandas, matplotlib") else { return };
-    let (workspace, file) = (Workspace::new(), app("docs/guide/code/evaluation/evaluation.toml"));
-    assert!(std::fs::read_to_string(&file).unwrap().lines().count() <= 30);
-    splay(&workspace, "experiment run --matplotlib", &[&file]).ended(0);
-    for script in [&app("crates/cli/tests/together/evaluation.py"), "plot-1.py"] {
-        let mut check = Command::new(&python);
-        check.arg(script).current_dir(workspace.path().join("runs/experiments/evaluation"));
-        Outcome::of(check).ended(0);
-    }
-    splay(&workspace, "experiment pack", &[&file]).ended(0);
-    splay(&workspace, "experiment verify evaluation.tar.gz --runs 1", &[]).ended(0);
-}
-
-#[test]
 #[ignore = "full tier: runs in real time"]
 fn a_sweep_on_a_testbed_names_what_is_wrong() {
     let workspace = Workspace::with("assert(arg[1] == 'fails=no', 'boom')");
@@ -65,4 +49,24 @@ fn a_sweep_on_a_testbed_names_what_is_wrong() {
         "SPLAY_MACHINES=lab splay experiment run e.toml --seeds 1-2 --only fails=no 2>&1",
     );
     assert!(resumed.out.contains("have used 2 and 1 machines"), "{resumed:#?}");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn the_evaluation_of_the_guide_has_the_numbers_of_pandas() {
+        let Some(python) = python_with("pandas, matplotlib") else { return };
+        let (workspace, file) = (Workspace::new(), app("docs/guide/code/evaluation/evaluation.toml"));
+        assert!(std::fs::read_to_string(&file).unwrap().lines().count() <= 30);
+        splay(&workspace, "experiment run --matplotlib", &[&file]).ended(0);
+        for script in [&app("crates/cli/tests/together/evaluation.py"), "plot-1.py"] {
+            let mut check = Command::new(&python);
+            check.arg(script).current_dir(workspace.path().join("runs/experiments/evaluation"));
+            Outcome::of(check).ended(0);
+        }
+        splay(&workspace, "experiment pack", &[&file]).ended(0);
+        splay(&workspace, "experiment verify evaluation.tar.gz --runs 1", &[]).ended(0);
+    }
 }

@@ -98,7 +98,7 @@ fn check_invariants(workspace: &Workspace) {
 #[test]
 #[ignore = "full tier: slow"]
 fn some_pairs_work_or_are_refused_with_their_reason() {
-    try_pairs(7);
+    try_pairs(19);
 }
 
 mod long {
