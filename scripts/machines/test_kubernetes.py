@@ -6,17 +6,13 @@ import subprocess
 
 import common
 from cluster import PROGRAMS, ROOT, SCRIPTS, wait_until
-from tiers import long_tier, select
+from tiers import load_tests, long_tier  # noqa: F401
 
 MANIFESTS = "/mnt/packaging/kubernetes"
 SECURITY = "kubectl label --overwrite namespace research pod-security.kubernetes.io/enforce="
 
 # The nodes of the test are small.
 SMALL = "sed -E 's/requests: .cpu: [^,]+/requests: {cpu: 10m/; s/replicas: 5/replicas: 2/; s/40/2/; s/gossip/sweep/'"
-
-
-def load_tests(loader, _tests, _pattern):
-    return select(loader, Kubernetes)
 
 
 class Kubernetes(common.Machines):

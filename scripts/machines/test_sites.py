@@ -4,7 +4,7 @@ import time
 
 import common
 from cluster import wait_until
-from tiers import long_tier, select
+from tiers import load_tests, long_tier  # noqa: F401
 
 NODES = {f"node{number}": 10 + number for number in range(1, 5)}
 
@@ -69,10 +69,6 @@ rm /tmp/small/filler
 for _ in {1..15}; do splay results $job -o late && exit; sleep 3; done
 exit 1
 """
-
-
-def load_tests(loader, _tests, _pattern):
-    return select(loader, Sites)
 
 
 class Sites(common.Study):

@@ -2,11 +2,7 @@
 
 import common
 from cluster import wait_until
-from tiers import long_tier, select
-
-
-def load_tests(loader, _tests, _pattern):
-    return select(loader, Slurm)
+from tiers import load_tests, long_tier  # noqa: F401
 
 
 class Slurm(common.Machines):

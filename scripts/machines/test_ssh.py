@@ -5,7 +5,7 @@ import shutil
 
 import common
 from cluster import ROOT, wait_until
-from tiers import long_tier, select
+from tiers import load_tests, long_tier  # noqa: F401
 
 # Each life sends 100 bytes, measures its position, and leaves the text of a sent file.
 LIVES = """
@@ -40,10 +40,6 @@ SYSTEMCTL = """#!/bin/sh
 echo "$1" >>/tmp/systemctl.log
 [ "$1" != restart ] || setsid -f runuser -u splayd splayd run >/dev/null 2>&1 </dev/null
 """
-
-
-def load_tests(loader, _tests, _pattern):
-    return select(loader, Ssh)
 
 
 class Ssh(common.Machines):

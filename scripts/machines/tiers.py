@@ -2,7 +2,7 @@
 
 import os
 import unittest
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 _long_tests: set[Callable] = set()
 
@@ -13,9 +13,15 @@ def long_tier(test: Callable) -> Callable:
     return test
 
 
-def select(loader: unittest.TestLoader, case: type[unittest.TestCase]) -> unittest.TestSuite:
-    """Returns the tests of `case` that belong to the selected tier."""
-    names = loader.getTestCaseNames(case)
-    long = [name for name in names if getattr(case, name) in _long_tests]
-    tiers = {"": names, "full": [name for name in names if name not in long], "long": long}
-    return unittest.TestSuite(map(case, tiers[os.environ.get("SPLAY_TIER", "")]))
+def _tier(test: unittest.TestCase) -> str:
+    method = getattr(type(test), test.id().rpartition(".")[2])
+    return "long" if method in _long_tests else "full"
+
+
+def load_tests(_loader: unittest.TestLoader, classes: Iterable, _pattern: str | None) -> unittest.TestSuite:
+    """unittest calls this function for each module that imports it."""
+    tier = os.environ.get("SPLAY_TIER")
+    chosen = [test for tests in classes for test in tests if tier in (None, _tier(test))]
+    if not chosen:
+        raise ValueError("no test is selected")
+    return unittest.TestSuite(chosen)

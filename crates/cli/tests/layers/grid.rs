@@ -168,9 +168,17 @@ fn qualify(interface: &str, layer: &str, is_chosen: impl Fn(&Row) -> bool) {
     }
     let is_affordable =
         |row: &Row| row[5] != "1000" || wanted.split_whitespace().any(|value| value == "1000");
-    let rows = rows(interface, layer).into_iter().enumerate().filter(|(_, row)| is_affordable(row));
-    let rows =
-        rows.filter(|(_, row)| is_chosen(row) && wanted.split_whitespace().all(|value| row.contains(&value)));
+    let rows = rows(interface, layer);
+    let is_wanted = |row: &Row| wanted.split_whitespace().all(|value| row.contains(&value));
+    let applies = wanted.split_whitespace().all(|value| rows.iter().any(|row| row.contains(&value)));
+    assert!(
+        !applies || rows.iter().any(is_wanted),
+        "SPLAY_GRID_ROWS: no row of {layer} has all of `{wanted}`"
+    );
+    let rows = rows
+        .into_iter()
+        .enumerate()
+        .filter(|(_, row)| is_affordable(row) && is_chosen(row) && is_wanted(row));
     let failures: Vec<String> =
         rows.filter_map(|(index, row)| run(interface, layer, &row, index + 1)).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));
