@@ -35,7 +35,7 @@ jobs:
     uses: ./.github/workflows/steps.yml
     with:
       machine: ${{ matrix.machine }}
-      steps: cluster lab
+      steps: cluster lab limits
 
   long:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

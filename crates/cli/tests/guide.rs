@@ -25,6 +25,7 @@ mod transcript;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use crate::support::{Outcome, Workspace, free_ports, is_installed};
@@ -93,14 +94,19 @@ mod long {
     }
 }
 
-/// Runs the chosen pages side by side, since most of them wait.
+/// Most pages wait. With all of them at once, those that compute delay the examples in real time by a second.
+const PAGES_AT_ONCE: usize = 5;
+
 fn run_pages(is_chosen: impl Fn(&str) -> bool) {
     let mut pages = pages();
     pages.retain(|page| page.path.file_stem().and_then(|stem| stem.to_str()).is_some_and(&is_chosen));
     assert!(!pages.is_empty(), "the guide has no such page");
+    let waiting = Mutex::new(pages.into_iter());
+    let next = || waiting.lock().expect("no thread panics with the lock").next();
+    let read = || std::iter::from_fn(next).filter_map(|page| run(&page).err()).collect::<Vec<_>>();
     let failures: Vec<String> = std::thread::scope(|scope| {
-        let running: Vec<_> = pages.into_iter().map(|page| scope.spawn(move || run(&page).err())).collect();
-        running.into_iter().filter_map(|thread| thread.join().expect("no page panics")).collect()
+        let readers: Vec<_> = (0..PAGES_AT_ONCE).map(|_| scope.spawn(read)).collect();
+        readers.into_iter().flat_map(|thread| thread.join().expect("no page panics")).collect()
     });
     assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
 }
@@ -235,7 +241,7 @@ fn put(page: &Page, index: usize, folder: &Path) -> Result<(), String> {
 fn execute(block: &Block, folder: &Path, path: &str) -> Result<String, String> {
     let mut shell = Command::new("sh");
     shell.args(["-e", "-c", &format!("exec 2>&1\n{}", block.text)]);
-    // All pages run at once, so a command can take nearly as long as the whole test.
+    // Pages share the cores, so a command can take nearly as long as the whole test.
     shell.current_dir(folder).env("PATH", path).env_remove("NO_COLOR").timeout(Duration::from_secs(200));
     let outcome = Outcome::of(shell);
     let expected = block.value("status").map_or(0, |status| status.parse().expect("status=NUMBER"));
