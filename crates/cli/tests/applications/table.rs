@@ -35,7 +35,7 @@ pub const APPLICATIONS: &[Application] = &[
         variants: &[(&["crash=0.1"], 50, "copies correct: "), (&["keep=2"], 50, "copies correct: 50 nodes")],
         ..row("antientropy", "copies correct: ")
     },
-    Application { real: &[5, 50], largest: (10_000, 5000), ..row("chord", "ring correct: ") },
+    Application { real: &[5, 50], largest: (10_000, 2000), ..row("chord", "ring correct: ") },
     Application {
         real: &[5, 50],
         variants: &[(&["crash=0.1"], 50, "overlay correct: ")],
@@ -176,6 +176,7 @@ pub const APPLICATIONS: &[Application] = &[
             (&["latency=0.04", "length=0.2"], 8, "matrix correct: 8 nodes, 56 pairs"),
         ],
         real: &[3], // each pair keeps a core busy for two seconds
+        largest: (1000, 200),
         ..row("traffic_matrix", "matrix correct: ")
     },
     Application {
@@ -190,6 +191,7 @@ pub const APPLICATIONS: &[Application] = &[
     },
     Application {
         variants: &[(&["crash=0.1", "entries=10"], 50, "cache correct: ")],
+        largest: (1000, 200),
         ..row("webcache", "cache correct: ")
     },
 ];
