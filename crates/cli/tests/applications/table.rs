@@ -176,7 +176,6 @@ pub const APPLICATIONS: &[Application] = &[
             (&["latency=0.04", "length=0.2"], 8, "matrix correct: 8 nodes, 56 pairs"),
         ],
         real: &[3], // each pair keeps a core busy for two seconds
-        largest: (1000, 200),
         ..row("traffic_matrix", "matrix correct: ")
     },
     Application {
@@ -191,7 +190,6 @@ pub const APPLICATIONS: &[Application] = &[
     },
     Application {
         variants: &[(&["crash=0.1", "entries=10"], 50, "cache correct: ")],
-        largest: (1000, 200),
         ..row("webcache", "cache correct: ")
     },
 ];
