@@ -136,7 +136,7 @@ subjects! {
     },
     rbd + planted_bugs: Subject {
         limits: IN_MEMORY,
-        // The judge polls each lost extent for minutes. With all 64, shrinking takes over half an hour.
+        // The judge polls each lost extent for minutes. With all 64, each failing run is slow.
         arguments_for_limits: Some(&["size=131072", "seconds=5", "patience=3"]),
         arguments_for_bugs: Some(&["size=327680"]),
         long_runs: 25,
@@ -169,6 +169,7 @@ subjects! {
         ])
     },
     splitstream_under_loss + planted_bugs: Subject {
+        arguments: &["size=64"],
         words: &["-n", "5", "--failures", "--kinds", "partition,drop,loss"],
         ..application("apps/splitstream.lua", &[
             // A block goes down a tree, or to its root. The line of the latter ends within the block's bytes, before its kind.
@@ -185,6 +186,7 @@ subjects! {
         patched("a node ranks one side of the ring", "  nodes:rank(function(node) return turn[node] end)\n", "", &["request(|reply("]),
     ]),
     traffic_matrix + planted_bugs: Subject {
+        arguments_for_bugs: Some(&["length=0.2"]),
         long_runs: 25,
         ..application("apps/traffic_matrix.lua", &[
             patched(

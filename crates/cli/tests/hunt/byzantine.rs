@@ -40,18 +40,19 @@ const HOTSTUFF_BUGS: &[Bug] = &[
 ];
 const HOTSTUFF: Subject = twinned("apps/hotstuff.lua", HOTSTUFF_BUGS);
 
-fn breaks_agreement(subject: &Subject, bug: Option<&Bug>) {
-    let (outcome, report) = subject.hunt(bug, &["--seeds", MAX_RUNS]);
+fn breaks_agreement(subject: &Subject, bug: &Bug) {
+    let (outcome, report) = subject.hunt(Some(bug), &["--seeds", MAX_RUNS]);
     let hit = &report["violation"];
-    assert_eq!(outcome.status, Some(1), "{:?}: {outcome:#?}", bug.map(|bug| bug.name));
+    assert_eq!(outcome.status, Some(1), "{}: {outcome:#?}", bug.name);
     assert!(hit["name"] == "agreement" && hit["confirmed"] == true, "{hit:#}");
-    bug.iter().for_each(|bug| bug.is_explained_by(hit));
+    bug.is_explained_by(hit);
 }
 
 fn tolerates_exactly_one_twin(subject: Subject) {
-    subject.bugs.iter().for_each(|bug| breaks_agreement(&subject, Some(bug)));
+    subject.bugs.iter().for_each(|bug| breaks_agreement(&subject, bug));
     subject.passes_long();
-    breaks_agreement(&Subject { words: &["-n", "4", "--twins", "2"], ..subject }, None);
+    let two_twins = Subject { words: &["-n", "4", "--twins", "2"], ..subject };
+    assert_eq!(two_twins.first_violation(None, &["--seeds", MAX_RUNS])["name"], "agreement");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Hunts the overlays and logs of `apps/` with `--permanent`. Each has to recover without the nodes that are gone for good.
 
+use serde_json::Value;
+
 use super::subject::{Bug, Subject, patched, program};
 
 /// Runs for a correct program. About half of them have permanent faults.
@@ -79,12 +81,23 @@ const RAFT_BUG: PermanentBug = PermanentBug {
 };
 
 impl PermanentBug {
+    fn words(&self) -> [&str; 5] {
+        ["--permanent", "--kinds", self.kind, "--seeds", MAX_RUNS]
+    }
+
     fn is_found(&self) {
-        let words = ["--permanent", "--kinds", self.kind, "--seeds", MAX_RUNS];
-        let (outcome, report) = program(self.file).hunt(Some(&self.bug), &words);
+        self.is_shown_by(&program(self.file).first_violation(Some(&self.bug), &self.words()));
+    }
+
+    fn is_found_and_shrunk(&self) {
+        let (outcome, report) = program(self.file).hunt(Some(&self.bug), &self.words());
         assert_eq!(outcome.status, Some(1), "{}: {outcome:#?}", self.bug.name);
-        let hit = &report["violation"];
-        assert!(hit["name"] == self.check && hit["confirmed"] == true, "{hit:#}");
+        assert_eq!(report["violation"]["confirmed"], true, "{report:#}");
+        self.is_shown_by(&report["violation"]);
+    }
+
+    fn is_shown_by(&self, hit: &Value) {
+        assert_eq!(hit["name"], self.check, "{hit:#}");
         assert!(hit["faults"].as_str().is_some_and(|faults| faults.contains("group core")), "{hit:#}");
     }
 }
@@ -117,7 +130,7 @@ mod long {
     #[test]
     #[ignore = "long tier"]
     fn peer_sampling_has_to_drop_a_dead_partner() {
-        PEER_SAMPLING_BUG.is_found();
+        PEER_SAMPLING_BUG.is_found_and_shrunk();
     }
 
     #[test]

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use rustix::process::Signal;
 use serde_json::Value;
 
 use crate::support::{Outcome, Workspace};
@@ -181,6 +182,10 @@ pub fn events(size: &Value) -> u64 {
     of("strikes") + of("messages")
 }
 
+fn report_of(hunt: &Outcome) -> Value {
+    serde_json::from_str(&hunt.out).unwrap_or_else(|error| panic!("{error}: {hunt:?}"))
+}
+
 /// CPU time of this process's ended children, in seconds.
 fn cpu_seconds() -> f64 {
     let stat = std::fs::read_to_string("/proc/self/stat").expect("Linux");
@@ -212,16 +217,45 @@ impl Subject {
         workspace
     }
 
-    pub fn hunt(&self, bug: Option<&Bug>, more: &[&str]) -> (Outcome, Value) {
-        let workspace = self.workspace(bug);
+    fn command_line(&self, bug: Option<&Bug>, more: &[&str]) -> Vec<String> {
         let switch = bug.filter(|bug| bug.patch.is_none()).map(|bug| format!("bug={}", bug.name));
         let words = [&["hunt", "app.lua", "--json"], self.words, more, &["--"], self.arguments].concat();
-        let mut command = workspace.splay(&words);
-        command.args(switch).timeout(Duration::from_secs(3600));
+        words.into_iter().map(str::to_owned).chain(switch).collect()
+    }
+
+    pub fn hunt(&self, bug: Option<&Bug>, more: &[&str]) -> (Outcome, Value) {
+        let workspace = self.workspace(bug);
+        let mut command = workspace.splay(&[]);
+        command.args(self.command_line(bug, more)).timeout(Duration::from_secs(3600));
         let outcome = Outcome::of(command);
-        let report =
-            serde_json::from_str(&outcome.out).unwrap_or_else(|error| panic!("{error}: {outcome:?}"));
+        let report = report_of(&outcome);
         (outcome, report)
+    }
+
+    /// Returns the violation that a hunt must find, after checking that `splay sim` repeats it. Shrinking takes most of a
+    /// hunt's time, so this presses Ctrl-C as soon as the failing run is saved.
+    pub fn first_violation(&self, bug: Option<&Bug>, more: &[&str]) -> Value {
+        let workspace = self.workspace(bug);
+        let is_saved = || {
+            let mut folders = std::fs::read_dir(workspace.path().join("runs/app")).into_iter().flatten();
+            folders.any(|folder| folder.unwrap().path().join("original.faults").exists())
+        };
+        let words = self.command_line(bug, more);
+        let mut hunt = workspace.start(&words.iter().map(String::as_str).collect::<Vec<_>>());
+        while hunt.child.try_wait().expect("its status").is_none() {
+            if is_saved() {
+                hunt.signal(Signal::INT);
+                break;
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        let hit = report_of(&hunt.wait().ended(1))["violation"].take();
+        let words = hit["original_command_line"].as_array().expect("a command line");
+        let words: Vec<&str> = words.iter().skip(1).flat_map(Value::as_str).collect();
+        let again = Outcome::of(workspace.splay(&words)).ended(1);
+        let message = hit["original_message"].as_str().expect("a message");
+        assert!(again.err.contains(message), "{}: no `{message}` in {again:#?}", self.file);
+        hit
     }
 
     /// Checks that this number of runs finds nothing, that each has a verdict, and that only known limits are left out.
@@ -259,7 +293,8 @@ impl Subject {
             Some(kind) => &["--seeds", self.max_runs, "--kinds", kind, "--spare", "2-5"],
             None => &["--seeds", self.max_runs, "--kinds", fault],
         };
-        self.finds(fault, || self.with(self.arguments_for_limits).hunt(None, words));
+        let hit = self.with(self.arguments_for_limits).first_violation(None, words);
+        println!("| {} | {fault} | {} |", self.file, hit["run"]);
     }
 
     /// Returns the violation that a hunt must find, and prints a row for a table.
