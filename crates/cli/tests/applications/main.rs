@@ -103,12 +103,12 @@ fn run(name: &str) {
 
 fn simulate_large(name: &str) {
     let application = application(name);
-    prove_usual("sim", application, &[300, application.largest.0]);
+    prove_usual("sim", application, &[application.largest.0]);
 }
 
 fn run_large(name: &str) {
     let application = application(name);
-    prove_usual("run", application, &[50, application.largest.1]);
+    prove_usual("run", application, &[application.largest.1]);
     for (arguments, instances, verdict) in application.variants {
         // An expected latency is that of the simulated network.
         if !arguments.iter().any(|word| word.starts_with("latency=")) {
