@@ -48,11 +48,12 @@ ssh "$1" "$2" | while IFS= read -r line; do sleep "0.0${1#node}"; printf '%s\\n'
 """
 
 # The machine is known as 10.79.0.N, and others can't reach the address on its interface.
+# It is stateless, because connection tracking changes a source port when two nodes first send to each other at the same moment.
 NAT = """table ip nat {{
   chain private {{ type filter hook prerouting priority raw; iifname eth0 ip daddr 10.77.0.{0} drop; }}
-  chain in {{ type nat hook prerouting priority -100; ip daddr 10.79.0.{0} dnat to 10.77.0.{0}; }}
-  chain own {{ type nat hook output priority -100; ip daddr 10.79.0.{0} dnat to 10.77.0.{0}; }}
-  chain out {{ type nat hook postrouting priority 100; ct original ip daddr 10.79.0.0/24 snat to 10.79.0.{0}; }}
+  chain in {{ type filter hook prerouting priority 0; ip daddr 10.79.0.{0} ip daddr set 10.77.0.{0}; }}
+  chain own {{ type route hook output priority 0; ip daddr 10.79.0.{0} ip saddr set 10.79.0.{0} ip daddr set 10.77.0.{0}; }}
+  chain out {{ type filter hook postrouting priority 0; oifname eth0 ip saddr set 10.79.0.{0}; }}
 }}"""
 
 # The controller's disk fills up while a job runs, and has room again after the job has ended.
