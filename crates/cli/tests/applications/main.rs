@@ -1,4 +1,4 @@
-//! Every application proves its property: simulated, and over real sockets. `scripts/check tests -- -p splay-cli chord`
+//! Every application proves its property: simulated, and over real sockets. `scripts/check tests -- chord`
 //! runs the tests of one.
 //!
 //! The long tests have large numbers of instances. With `--no-capture` they print a line for each run.
