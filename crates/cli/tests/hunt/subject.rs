@@ -281,8 +281,7 @@ impl Subject {
     }
 
     pub fn shows_bug(&self, bug: &Bug) {
-        let subject = self.with(self.arguments_for_bugs);
-        let hit = self.finds(bug.name, || subject.hunt(Some(bug), &["--seeds", self.max_runs]));
+        let hit = self.with(self.arguments_for_bugs).finds(bug);
         bug.is_explained_by(&hit);
         assert!(events(&hit["after"]) <= self.max_events, "{}, {}: {hit:#}", self.file, bug.name);
     }
@@ -298,9 +297,9 @@ impl Subject {
     }
 
     /// Returns the violation that a hunt must find, and prints a row for a table.
-    fn finds(&self, what: &str, hunt: impl FnOnce() -> (Outcome, Value)) -> Value {
-        let begun = cpu_seconds();
-        let (outcome, report) = hunt();
+    fn finds(&self, bug: &Bug) -> Value {
+        let (what, begun) = (bug.name, cpu_seconds());
+        let (outcome, report) = self.hunt(Some(bug), &["--seeds", self.max_runs]);
         assert_eq!(outcome.status, Some(1), "{}, {what}: {outcome:#?}", self.file);
         let hit = &report["violation"];
         assert_eq!(hit["confirmed"], true, "{}, {what}: {hit:#}", self.file);
