@@ -1,13 +1,14 @@
 //! Embeds the Lua files of apps/, and lets native libraries of jobs find Lua's functions in the executable.
 
-#[path = "../crates/lualib/embed.rs"]
+#[path = "../crates/lua/lualib/embed.rs"]
 mod embed;
 
 use std::path::PathBuf;
 use std::{env, fs};
 
 fn main() {
-    let exports = fs::canonicalize("../crates/luajit/exports.list").expect("the list of exported symbols");
+    let exports =
+        fs::canonicalize("../crates/lua/luajit/exports.list").expect("the list of exported symbols");
     println!("cargo:rerun-if-changed={}", exports.display());
     println!("cargo:rustc-link-arg-bins=-Xlinker");
     println!("cargo:rustc-link-arg-bins=--dynamic-list={}", exports.display());

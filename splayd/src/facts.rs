@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::{Resource, getrlimit};
 use serde::Serialize;
-use splay_system::memory::Memory;
+use splay_drivers::system::memory::Memory;
 
 /// Folders of kernel files. Tests use folders of their own.
 #[derive(Debug, Clone)]

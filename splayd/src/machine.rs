@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, access};
-use splay_system::addresses;
+use splay_drivers::system::addresses;
 
 const SYSTEM_DATA_FOLDER: &str = "/var/lib/splayd";
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use splay_drivers::disk_share::DiskSpace;
+use splay_drivers::system::memory::Memory;
 use splay_protocol::session::Status;
-use splay_system::memory::Memory;
 
 /// Reads load, memory, disk and uptime. `data` is a folder on the disk that counts.
 pub fn read_status(data: &Path) -> Status {

@@ -1,0 +1,85 @@
+//! Tests that the memory of the shipped programs grows linearly with the number of instances.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::support::{Outcome, Workspace};
+
+const SIZES: [u64; 3] = [100, 300, 900];
+
+/// A quarter of an entry of a node list. Routing tables grow with the logarithm, which falls below this at some size.
+const MAX_BYTES_PER_PAIR: u64 = 30;
+
+/// Protocols in which each node keeps state about every other.
+const FULL_MEMBERSHIP: &[&str] = &["templates/dht.lua"];
+
+fn checkout(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..").join(path)
+}
+
+/// The memory of an instance after the first seconds, with little garbage.
+fn bytes_of_instance(program: &Path, size: u64) -> u64 {
+    let workspace = Workspace::new();
+    let mut command = workspace.splay(&["sim", "-q", "--for=6s", "--garbage=10%", "-n", &size.to_string()]);
+    command.arg(program);
+    let outcome = Outcome::of(command);
+    assert!(outcome.err.contains("splay: recording "), "{outcome:#?}");
+    let summary =
+        workspace.read(&format!("runs/{}/latest/summary.json", program.file_stem().unwrap().display()));
+    let summary: serde_json::Value = serde_json::from_str(&summary).unwrap();
+    let instances = summary["per_instance"].as_array().unwrap().iter();
+    let mut bytes: Vec<u64> = instances.filter_map(|one| one["usage"]["memory_bytes"].as_u64()).collect();
+    // Each has its part of the shared heap at its own end, which can be early.
+    bytes.sort_unstable();
+    bytes[bytes.len() / 2]
+}
+
+fn is_quadratic(program: &Path) -> bool {
+    SIZES.windows(2).all(|sizes| {
+        let (few, many) = (bytes_of_instance(program, sizes[0]), bytes_of_instance(program, sizes[1]));
+        many > few + MAX_BYTES_PER_PAIR * (sizes[1] - sizes[0])
+    })
+}
+
+fn assert_linear(programs: impl Iterator<Item = PathBuf>) {
+    let is_excused = |file: &Path| FULL_MEMBERSHIP.iter().any(|name| file.ends_with(name));
+    let quadratic: Vec<PathBuf> = programs.filter(|file| !is_excused(file) && is_quadratic(file)).collect();
+    assert!(quadratic.is_empty(), "{quadratic:#?}");
+}
+
+fn programs_in(folder: &str) -> impl Iterator<Item = PathBuf> {
+    let files = fs::read_dir(checkout(folder)).unwrap().map(|entry| entry.unwrap().path());
+    files.filter(|file| {
+        file.to_str().is_some_and(|name| name.ends_with(".lua") && !name.ends_with("_test.lua"))
+    })
+}
+
+mod long {
+    #[test]
+    #[ignore = "long tier"]
+    fn applications() {
+        super::assert_linear(super::programs_in("apps"));
+    }
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn templates_and_the_guide() {
+    let folders = [
+        "crates/commands/cli/templates",
+        "docs/guide/code/gossip",
+        "docs/guide/code/hello",
+        "docs/guide/code/ring",
+    ];
+    let files = ["docs/guide/code/measuring/delays.lua", "docs/guide/code/experiment/gossip.lua"];
+    assert_linear(folders.into_iter().flat_map(programs_in).chain(files.map(checkout)));
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn a_list_of_all_nodes_is_noticed() {
+    let workspace = Workspace::new();
+    let program = "require 'splay.base' all = {} for i, node in ipairs(job.nodes) do all[i] = node end events.run(function() events.sleep(9) end)";
+    workspace.write("all.lua", program);
+    assert!(is_quadratic(&workspace.path().join("all.lua")));
+}

@@ -1,0 +1,165 @@
+//! Which machines an experiment's real runs belong to. A simulation gives the same result anywhere, but a real run measures its
+//! machines, so their name is part of its identifier.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use splay_engines::failure::Failure;
+use splay_machines::{NetworkArgs, Target};
+use splay_model::seed::Seeding;
+
+use crate::check::CommandLine;
+use crate::engine::Engine;
+use crate::loaded::Loaded;
+use crate::plan::Machines;
+use crate::row::RunRecord;
+use crate::selection::Selection;
+use crate::{FileArgs, RunOptions};
+
+/// How a command selects machines.
+#[derive(Clone, Copy)]
+pub enum Choice<'a> {
+    /// Those on which it would execute the missing runs. With `--part`, several machines share the work.
+    Executing { options: &'a RunOptions, is_part: bool },
+    /// Among those of each engine's stored runs: the ones with one of these names, or else the latest.
+    Stored(&'a [String]),
+}
+
+/// Stands for the machines of runs that don't record them.
+pub const UNNAMED: &str = "unnamed machines";
+
+impl Loaded {
+    /// Opens an experiment, or a part of it.
+    pub fn open(
+        args: &FileArgs,
+        selection: &Selection,
+        choice: Choice<'_>,
+        cli: &'static dyn CommandLine,
+    ) -> Result<Loaded, Failure> {
+        let mut loaded = Loaded::read(args, selection, cli)?;
+        loaded.select_runs(choice, args.seeding)?;
+        Ok(loaded)
+    }
+
+    /// Selects the machines and the seeding of the planned runs. Without `seeding`, stored runs keep theirs.
+    fn select_runs(&mut self, choice: Choice<'_>, seeding: Option<Seeding>) -> Result<(), Failure> {
+        let seedings = seeding.map_or(vec![Seeding::default(), Seeding::V1], |seeding| vec![seeding]);
+        let engines: Vec<Engine> =
+            self.engines().into_iter().filter(|engine| *engine != Engine::Sim).collect();
+        let (wanted, takes_unnamed) = match choice {
+            Choice::Executing { options, is_part } => {
+                let named =
+                    |engine: &Engine| Some((*engine, self.executing_machines(*engine, options, is_part)?));
+                (
+                    engines.iter().filter_map(named).collect(),
+                    options.machines.on.is_none() && !options.refresh && !options.again,
+                )
+            }
+            Choice::Stored(names) => (self.named_machines(&engines, names)?, false),
+        };
+        for &seeding in &seedings {
+            self.plan(seeding, &wanted);
+            if self.planned.iter().any(|run| self.store.read(run).is_some()) {
+                return Ok(());
+            }
+            // Runs of earlier releases, and those of parts, don't name their machines. A finished sweep of such runs stays
+            // finished, but new runs never join them, because they could come from other machines.
+            self.plan(seeding, &Machines::new());
+            if takes_unnamed && self.planned.iter().all(|run| self.store.read(run).is_some()) {
+                return Ok(());
+            }
+        }
+        self.plan(seedings[0], &wanted);
+        Ok(())
+    }
+
+    fn executing_machines(&self, engine: Engine, options: &RunOptions, is_part: bool) -> Option<String> {
+        match (&options.machines.on, engine) {
+            (Some(target), Engine::Testbed) => Some(target.identity(&options.network)),
+            (Some(target), _) => Some(target.identity(&NetworkArgs::default())),
+            (None, Engine::Testbed) => {
+                // If the file names the controller, that is an option of the runs already.
+                let words = self.planned.iter().flat_map(|run| &run.options);
+                let in_file = words.into_iter().any(|word| word.starts_with("--controller="));
+                let stored = || self.stored_machines(engine).into_iter().next().flatten();
+                if in_file { None } else { self.cli.testbed_name().or_else(stored) }
+            }
+            (None, _) => (!is_part).then(splay_drivers::system::host::name),
+        }
+    }
+
+    /// The machines on which an engine has executed some of the planned runs, the latest first.
+    pub fn stored_machines(&self, engine: Engine) -> Vec<Option<String>> {
+        let mut latest: BTreeMap<Option<String>, f64> = BTreeMap::new();
+        for record in self.store.ids().iter().filter_map(|id| self.store.record(id)) {
+            if record.command.get(1).is_some_and(|command| command == engine.command()) {
+                let time = latest.entry(record.machines).or_default();
+                *time = time.max(record.finished_at);
+            }
+        }
+        let mut all = Vec::from_iter(latest);
+        all.retain(|(machines, _)| {
+            let own = self.planned.iter().filter(|run| run.engine == engine);
+            own.flat_map(|run| [Seeding::V1, Seeding::V2].map(|seeding| run.on(machines.clone(), seeding)))
+                .any(|run| self.store.read(&run).is_some())
+        });
+        all.sort_by(|(_, one), (_, other)| other.total_cmp(one));
+        all.into_iter().map(|(machines, _)| machines).collect()
+    }
+
+    /// Takes names as the notes print them, or as `run --on` takes them.
+    fn named_machines(&self, engines: &[Engine], names: &[String]) -> Result<Machines, Failure> {
+        let is_called = |machines: &Option<String>, name: &str| {
+            let known = machines.as_deref().unwrap_or(UNNAMED);
+            let identity = name.parse::<Target>().map(|target| target.identity(&NetworkArgs::default()));
+            known == name || identity.is_ok_and(|identity| known.split(" in ").next() == Some(&identity))
+        };
+        let (mut chosen, mut all) = (Machines::new(), BTreeSet::new());
+        for &engine in engines {
+            let stored = self.stored_machines(engine);
+            let named = stored.iter().find(|machines| names.iter().any(|name| is_called(machines, name)));
+            chosen.extend(named.or(stored.first()).cloned().flatten().map(|machines| (engine, machines)));
+            all.extend(stored);
+        }
+        match names.iter().find(|name| !all.iter().any(|machines| is_called(machines, name))) {
+            None => Ok(chosen),
+            Some(name) => {
+                let known: Vec<&str> =
+                    all.iter().map(|machines| machines.as_deref().unwrap_or(UNNAMED)).collect();
+                let known = if known.is_empty() { "none".to_owned() } else { known.join("; ") };
+                Err(Failure::NotFound(format!(
+                    "--on: no stored run was measured on {name} (machines with runs: {known})"
+                )))
+            }
+        }
+    }
+
+    /// Names the machines of the real runs, and those of stored runs that are left out.
+    pub fn note_machines(&self, records: &[RunRecord], notes: &mut Vec<String>) {
+        for engine in self.engines().into_iter().filter(|engine| *engine != Engine::Sim) {
+            let own: Vec<&RunRecord> = records.iter().filter(|record| record.engine == engine).collect();
+            let Some(first) = own.first() else { continue };
+            let hosts: BTreeSet<&str> =
+                own.iter().flat_map(|record| &record.hosts).map(String::as_str).collect();
+            let name = engine.name();
+            notes.push(match &first.machines {
+                Some(machines) => format!("note: the runs with engine = \"{name}\" were measured on {machines}"),
+                None if own.iter().all(|record| !record.hosts.is_empty()) => {
+                    format!("note: the runs with engine = \"{name}\" were measured on {}", Vec::from_iter(hosts).join("; "))
+                }
+                None => format!(
+                    "warning: the stored runs with engine = \"{name}\" don't record their machines, so they may come from other \
+                     ones; `splay experiment run --refresh` measures them again"
+                ),
+            });
+            let stored = self.stored_machines(engine);
+            let others = stored.iter().filter(|other| **other != first.machines);
+            let others: Vec<&str> = others.map(|other| other.as_deref().unwrap_or(UNNAMED)).collect();
+            if !others.is_empty() {
+                notes.push(format!(
+                    "note: runs on other machines are left out; `splay experiment show --on NAME` reports on them: {}",
+                    others.join("; ")
+                ));
+            }
+        }
+    }
+}

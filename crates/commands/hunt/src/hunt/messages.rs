@@ -1,0 +1,48 @@
+//! Requests for a runner and its answers, each one line of JSON.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use splay_model::seed::Seed;
+use splay_simulator::dissect::points::PointKind;
+
+use super::generate::FaultGenerator;
+use super::targets::TargetedFault;
+use crate::monitor::Outcome;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct RunRequest {
+    pub seed: Seed,
+    pub instances: u32,
+    /// Virtual time at which the run stops.
+    pub limit: Duration,
+    /// See `splay sim --judge-after`.
+    pub judge_after: Option<Duration>,
+    /// The program is known to have a judge.
+    pub needs_verdict: bool,
+    /// See `splay sim --excuse-deadlines`.
+    pub excuse_deadlines: bool,
+    /// A failed instance or thread is a violation.
+    pub failures: bool,
+    /// Fault script.
+    pub faults: String,
+    /// See [`super::TestCase::latency`].
+    pub latency: Option<String>,
+    /// Whether the answer includes lost packets and faults.
+    pub detailed: bool,
+    pub targeted: Vec<TargetedFault>,
+    /// Decides which targeted faults are allowed.
+    pub generator: FaultGenerator,
+}
+
+pub type RunOutcome = Outcome<Injections>;
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Injections {
+    /// The kinds of injection points in the time of faults, and the number of each.
+    pub points: Vec<(PointKind, u32)>,
+    /// The targeted faults that were injected, and their rules.
+    pub injected: Vec<(TargetedFault, String)>,
+    /// A sentence for each fault that began at a step.
+    pub sentences: Vec<String>,
+}

@@ -1,0 +1,234 @@
+//! The search: executes the runs of the planner, and decides when to stop. A run depends on its number and on the results of
+//! runs at least [`LEARNING_DELAY`] before it, never on which runner was faster. So a command makes the same
+//! runs on any number of cores.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use splay_engines::failure::Failure;
+use splay_report::check_results::VerdictState;
+use splay_report::checks::{Check, CheckKind, CheckState, Checks, Gap};
+use splay_simulator::dissect::points::PointKind;
+
+use super::messages::RunOutcome;
+use super::planner::{Planner, counts_as_violation};
+use super::pool::{FinishedRun, RunId, RunnerPool};
+use super::targets::TargetedFault;
+use super::{SearchControl, TestCase, note};
+use crate::monitor::FoundViolation;
+
+/// Number of runs after which a result influences the choice of new ones. It limits the useful number of
+/// cores.
+pub const LEARNING_DELAY: u64 = 64;
+
+pub struct Search<'a> {
+    pub planner: Planner<'a>,
+    /// Greatest number of runs.
+    pub runs: u64,
+    /// Real time after which no run begins.
+    pub budget: Option<Duration>,
+}
+
+/// Totals of all runs.
+#[derive(Debug, Default)]
+pub struct SearchStats {
+    pub runs: u64,
+    pub virtual_time: Duration,
+    /// The kinds of injection points that the runs reached. Reports call them states.
+    pub states: BTreeSet<PointKind>,
+    /// The checks of all runs together.
+    pub checks: Checks,
+    /// Number of runs in which a fault has excused a missed deadline of `check.eventually`.
+    pub excused: u64,
+    /// Number of runs that ended before the nodes had to agree.
+    pub unagreed: u64,
+    /// Number of instances that end by themselves in the run without generated faults.
+    pub usual_ends: u32,
+    /// Number of runs in which more of them did, and so escaped a convergence check.
+    pub deserted: u64,
+    /// By the name of a check and a gap that faults have caused: the number of runs. Other runs hide these gaps in `checks`.
+    pub weakened: BTreeMap<(String, Gap), u64>,
+    /// Number of runs in which an instance failed or a thread died.
+    pub failed: u64,
+    /// The error of the first of them.
+    pub first_error: Option<String>,
+    /// Number of runs in which `proof.judge` gave its verdict.
+    pub verdicts: u64,
+    /// Number of runs with permanent faults.
+    pub permanent: u64,
+    /// Number of those in which a check of progress held.
+    pub permanent_progress: u64,
+    /// The program has such a check.
+    pub awaits_progress: bool,
+    /// Number of runs with a history that was too long to check.
+    pub undecided: u64,
+    /// Events, and the number of the first run with each.
+    pub seen: BTreeMap<String, u64>,
+    /// Number of runs, and of states that they had reached, each time that it grew.
+    pub growth: Vec<(u64, usize)>,
+    /// Numbers of instances that runs had.
+    pub sizes: BTreeSet<u32>,
+    /// For each kind of fault, the number of runs in which it began.
+    pub faults: BTreeMap<String, u64>,
+    /// Runs that reached new states.
+    pub productive: Vec<TestCase>,
+}
+
+/// A run that violates a check.
+#[derive(Debug, Clone)]
+pub struct FailingRun {
+    /// Number of the run, from 1.
+    pub run: u64,
+    pub case: TestCase,
+    pub found: FoundViolation,
+    /// The targeted faults that were injected in it.
+    pub targeted: Vec<TargetedFault>,
+}
+
+impl Search<'_> {
+    /// Executes runs until one violates a check, all are done or the user stops the search.
+    pub fn run(
+        mut self,
+        pool: &mut RunnerPool,
+        stats: &mut SearchStats,
+        control: &SearchControl<'_>,
+    ) -> Result<Option<FailingRun>, Failure> {
+        let begun = Instant::now();
+        let (mut next, mut learned, mut last) = (0, 0, self.runs);
+        let mut in_progress: BTreeMap<RunId, u64> = BTreeMap::new();
+        let mut made: BTreeMap<u64, (TestCase, RunOutcome)> = BTreeMap::new();
+        let mut failing: Option<FailingRun> = None;
+        loop {
+            while next < last && pool.has_idle() {
+                if learned + LEARNING_DELAY <= next {
+                    let Some((case, outcome)) = made.remove(&learned) else { break };
+                    self.planner.learn(&case, &outcome);
+                    learned += 1;
+                }
+                in_progress.insert(pool.submit(self.planner.case(next), false), next);
+                next += 1;
+            }
+            if self.budget.is_some_and(|budget| begun.elapsed() >= budget) {
+                last = last.min(next);
+            }
+            // An earlier run that is still under way may violate a check too; the first one counts.
+            if control.is_interrupted() || !in_progress.values().any(|number| *number < last) {
+                return Ok(failing);
+            }
+            if let Some(FinishedRun { id, case, outcome }) = pool.next_outcome()?
+                && let Some(number) = in_progress.remove(&id).filter(|number| *number < last)
+            {
+                let counts = |found: &&FoundViolation| {
+                    counts_as_violation(found, &case.script, pool.own_faults.as_ref())
+                };
+                if let Some(found) = outcome.found.as_ref().filter(counts) {
+                    last = number + 1;
+                    let targeted = outcome.injections.injected.iter().map(|(fault, _)| *fault).collect();
+                    failing =
+                        Some(FailingRun { run: last, case: case.clone(), found: found.clone(), targeted });
+                }
+                made.insert(number, (case, outcome));
+            }
+            while let Some((case, outcome)) = made.get(&stats.runs).filter(|_| stats.runs < last) {
+                let is_failing = failing.as_ref().is_some_and(|failing| failing.run == stats.runs + 1);
+                stats.add(case, outcome, is_failing);
+            }
+            control.show_progress(|| stats.line(begun.elapsed()));
+        }
+    }
+}
+
+impl SearchStats {
+    /// Adds the next run, in the order of their numbers.
+    fn add(&mut self, case: &TestCase, outcome: &RunOutcome, is_failing: bool) {
+        self.sizes.insert(case.instances);
+        self.runs += 1;
+        self.virtual_time += outcome.now;
+        let before = self.states.len();
+        self.states.extend(outcome.injections.points.iter().map(|(kind, _)| kind));
+        if self.states.len() > before {
+            self.growth.push((self.runs, self.states.len()));
+            self.productive.push(case.clone());
+        }
+        self.add_seen(self.runs, &outcome.seen);
+        outcome.fault_kinds.iter().for_each(|kind| *self.faults.entry(kind.clone()).or_default() += 1);
+        // A missed deadline that doesn't count is no violation.
+        for check in outcome.checks.iter().filter(|check| is_failing || check.state != CheckState::Violated) {
+            self.checks.add(check.clone());
+        }
+        for check in outcome.checks.iter() {
+            if let Some(gap @ (Gap::Abandoned | Gap::Restarted | Gap::LostMemory | Gap::LackedNode)) =
+                check.gap
+            {
+                *self.weakened.entry((check.name.clone(), gap)).or_default() += 1;
+            }
+        }
+        self.excused += u64::from(outcome.excuses_eventually);
+        let convergences = || outcome.checks.iter().filter(|check| check.kind == CheckKind::Converges);
+        let is_unagreed =
+            convergences().any(|check| matches!(check.gap, Some(Gap::TimeLimit | Gap::Excused)));
+        let may_desert = convergences().next().is_some() && outcome.verdict == VerdictState::Absent;
+        self.deserted += u64::from(may_desert && outcome.finished > self.usual_ends);
+        let has_verdict = outcome.verdict == VerdictState::Given;
+        self.unagreed += u64::from(is_unagreed && !has_verdict && outcome.found.is_none());
+        if let Some((_, error)) = &outcome.failure {
+            self.failed += 1;
+            self.first_error.get_or_insert_with(|| error.clone());
+        }
+        if case.script.core().is_some() {
+            let mut held = outcome.checks.in_state(CheckState::Held);
+            self.permanent += 1;
+            self.permanent_progress += u64::from(held.any(|check| check.kind.demands_progress()));
+        }
+        self.verdicts += u64::from(has_verdict);
+        if let Some(history) = outcome.undecided.first() {
+            if self.undecided == 0 {
+                note(&format!("in the first such run, {history}"));
+            }
+            self.undecided += 1;
+        }
+    }
+
+    /// Adds what a run has reached.
+    pub fn add_seen(&mut self, run: u64, seen: &[String]) {
+        for label in seen {
+            let first = self.seen.entry(label.clone()).or_insert(run);
+            *first = run.min(*first);
+        }
+    }
+
+    /// Judges the checks by all runs together. `first` is the run without generated faults. `verdict`: why no verdict was taken.
+    pub fn conclude(&mut self, first: &Checks, verdict: Option<Gap>) {
+        let is_complete = !self.checks.has(CheckState::Violated);
+        for Check { name, kind, state, gap, .. } in Vec::from(self.checks.clone()) {
+            match (kind, verdict) {
+                _ if state == CheckState::Violated => {}
+                (CheckKind::Reachable, _) if gap.is_some() && is_complete => {
+                    self.checks.replace(Check::violated(&name, kind, &Gap::NotReached.to_string()));
+                }
+                (CheckKind::Verdict, Some(gap)) => self.checks.replace(Check::with_gap(&name, kind, gap)),
+                _ => {}
+            }
+        }
+        // A fault that kills the instance before it gives up doesn't make the program right.
+        for check in first.iter().filter(|check| check.gap == Some(Gap::Abandoned) && is_complete) {
+            self.checks.replace(check.clone());
+        }
+    }
+
+    /// Declared states that no run reached.
+    pub fn unreached(&self) -> impl Iterator<Item = &String> {
+        let violated = self.checks.in_state(CheckState::Violated);
+        violated.filter(|check| check.kind == CheckKind::Reachable).map(|check| &check.name)
+    }
+
+    fn line(&self, taken: Duration) -> String {
+        format!(
+            "{} runs, {:.0} s of virtual time, {} states, {:.1} runs/s",
+            self.runs,
+            self.virtual_time.as_secs_f64(),
+            self.states.len(),
+            self.runs as f64 / taken.as_secs_f64().max(1e-6)
+        )
+    }
+}

@@ -1,0 +1,1 @@
+../../../../../lualib/tests/tls_identity.lua

@@ -1,0 +1,28 @@
+//! Recordings of five applications. A change that makes simulations faster changes no result, so these hashes stay. If a
+//! change of an application, a library or the network is meant to change them, its commit says so.
+
+use std::path::Path;
+
+use splay_model::seed::Seeding;
+use splay_runtime::program::Program;
+
+use crate::repeat::simulate;
+
+/// The recordings of `splay sim APP -n 20 --for 120s --seeding 1`: number of entries and hash.
+const RECORDINGS: [(&str, &str); 5] = [
+    ("chord", "3724 3cac5caf0532b3bbecf3b02b2b94bcf7"),
+    ("cyclon", "1149 edc86d83b9054ef17911a13d5fdbe47e"),
+    ("kademlia", "3888 310f3b938607478d67f789f52aae601c"),
+    ("pastry", "3870 42ee7f3ff1d3e157488db86a0b94ec0f"),
+    ("vivaldi", "14203 ba6ac422d92602d22be62d140315fde4"),
+];
+
+#[test]
+fn recordings_stay_as_they_are() {
+    for (app, expected) in RECORDINGS {
+        let file =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../apps").join(app).with_extension("lua");
+        let (fingerprint, lines) = simulate(Program::load(&file).expect("loads"), Seeding::V1.seed(1), 20);
+        assert_eq!(fingerprint, format!("fingerprint {expected}"), "{app}: {}", lines.join("\n"));
+    }
+}

@@ -1,1 +1,0 @@
-../../../../lualib/tests/tls_identity.lua
