@@ -1,5 +1,7 @@
 //! The command line of the controller.
 
+#![forbid(unsafe_code)]
+
 mod node_lists;
 
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};

@@ -58,17 +58,20 @@ impl JobdProcess {
         generation: u64,
         events: mpsc::Sender<JobdEvent>,
     ) -> std::io::Result<JobdProcess> {
-        let mut child = Command::new("/proc/self/exe")
-            .arg0("splayd")
-            .args(["jobd", job])
-            .env_clear()
-            .envs(std::env::var_os("RUST_BACKTRACE").map(|value| ("RUST_BACKTRACE", value)))
-            .current_dir("/")
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()?;
+        let mut child =
+            Command::new("/proc/self/exe")
+                .arg0("splayd")
+                .args(["jobd", job])
+                .env_clear()
+                .envs(std::env::vars_os().filter(|(name, _)| {
+                    name == "RUST_BACKTRACE" || name == splay_model::invariants::VARIABLE
+                }))
+                .current_dir("/")
+                .stdin(Stdio::piped())
+                .stdout(Stdio::piped())
+                .stderr(Stdio::piped())
+                .kill_on_drop(true)
+                .spawn()?;
         let pid = child.id().unwrap_or_default();
         let (orders, to_write) = mpsc::channel(MAX_WAITING_ORDERS);
         let (signals, to_send) = mpsc::channel(4);

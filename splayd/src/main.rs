@@ -18,7 +18,6 @@ mod names;
 mod pipe;
 mod ports;
 mod session;
-mod shipped;
 mod spool;
 mod status;
 mod unstored;
@@ -122,7 +121,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    splay_runtime::registry::ship_modules(shipped::module);
+    splay_runtime::registry::ship_modules(splay_runtime::registry::bundled_module);
     match Arguments::parse().command {
         Command::Check { instances, json, options } => exit_code(check(instances, json, &options)),
         Command::Join { token, options } => exit_code(join(&token, &options)),

@@ -1,6 +1,5 @@
-//! The invariants that the state machine relies on. Test builds check them after each event, or less often
-//! in a large state, so every test that drives a controller exercises them. Release builds don't
-//! contain this module.
+//! The invariants that the state machine relies on. With `SPLAY_INVARIANTS=1`, they are checked after each event, or
+//! less often in a large state, so every test that drives a controller exercises them.
 //!
 //! They must hold whatever a splayd reports and whatever an earlier release has stored. That rules out some
 //! tempting ones: a splayd can return with fewer seats than it has in use, an administrator can lower a quota

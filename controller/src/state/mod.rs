@@ -12,7 +12,6 @@ mod extra_steps;
 mod finished;
 mod group_placement;
 mod history;
-#[cfg(debug_assertions)]
 mod invariants;
 mod job;
 mod job_data;
@@ -375,7 +374,6 @@ pub struct State {
     exclusive_share: f64,
     /// Log lines that splayds have sent since this controller began to lead.
     received_lines: u64,
-    #[cfg(debug_assertions)]
     last_check: invariants::LastCheck,
 }
 
@@ -431,7 +429,6 @@ impl State {
             records: RecordGrowth::default(),
             exclusive_share: 1.0,
             received_lines: 0,
-            #[cfg(debug_assertions)]
             last_check: invariants::LastCheck::default(),
         };
         for job in jobs {
@@ -542,8 +539,9 @@ impl State {
         if !report {
             self.run_timers(now);
         }
-        #[cfg(debug_assertions)]
-        self.check_invariants(now);
+        if splay_model::invariants::are_checked() {
+            self.check_invariants(now);
+        }
         result
     }
 
@@ -643,8 +641,9 @@ impl State {
             }
             return;
         }
-        #[cfg(debug_assertions)]
-        invariants::check_transition(id, job.progress.state, to);
+        if splay_model::invariants::are_checked() {
+            invariants::check_transition(id, job.progress.state, to);
+        }
         let stopped = if job.progress.state == JobState::Stopping { job.progress.since_us } else { now };
         job.progress.state = to;
         job.progress.why.clone_from(&why);

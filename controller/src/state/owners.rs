@@ -23,7 +23,9 @@ impl State {
             self.changed.specs.insert(id.clone());
             if state < JobState::Stopping {
                 let ended = self.kill(now, &id, &format!("the user {name} was removed"), None);
-                debug_assert_eq!(ended, Ok(()));
+                if splay_model::invariants::are_checked() {
+                    assert_eq!(ended, Ok(()));
+                }
             }
         }
         self.review_queue_soon(now);

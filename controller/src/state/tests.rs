@@ -2,7 +2,6 @@
 
 mod bookkeeping;
 mod claims;
-#[cfg(debug_assertions)]
 mod invariants;
 mod links;
 mod loss;

@@ -58,10 +58,6 @@ fn commit(root: &Path) -> Option<String> {
     if !archived.starts_with('$') {
         return Some(archived.trim().to_owned());
     }
-    // Development builds would compile the command again after each commit.
-    if env::var("PROFILE").as_deref() == Ok("debug") {
-        return None;
-    }
     let git = |words: &[&str]| {
         let output = Command::new("git").arg("-C").arg(root).args(words).output().ok()?;
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())

@@ -1,7 +1,7 @@
 //! Builds LuaJIT. The options stand here, and not in a configuration file of Cargo, because Cargo reads such files only
 //! inside the checkout: `cargo install` would build another LuaJIT without a word.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 /// Options of the C compiler.
@@ -27,10 +27,6 @@ fn main() {
     println!("cargo:rerun-if-changed=build.rs");
     println!("cargo:rerun-if-env-changed=TARGET_CFLAGS");
     println!("cargo:rerun-if-changed={HOOK}");
-    // Clippy links nothing, and has an output folder of its own.
-    if cfg!(clippy) {
-        return;
-    }
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("Cargo names a folder"));
     fs::copy(HOOK, out.join(HOOK)).expect("the folder is writable");
     // The compiler runs two folders below. A whole path could have spaces, at which `make` splits it.
@@ -40,8 +36,11 @@ fn main() {
         // One file with all of LuaJIT takes a fifth less time to compile than its parts.
         ("LJCORE_O", "ljamalg.o"),
     ];
-    if env::var("OPT_LEVEL").is_ok_and(|level| level == "0") {
-        // For tests: its checks of itself and of its callers, and half the time to compile.
+    if cfg!(clippy) {
+        // Clippy links nothing. It only needs the headers that the build generates.
+        variables.push(("CCOPT", "-O0"));
+    } else if env::var_os("CARGO_CFG_DEBUG_ASSERTIONS").is_some() {
+        // Its checks of itself and of its callers, and half the time to compile.
         flags.push_str(" -DLUA_USE_ASSERT -DLUA_USE_APICHECK");
         variables.push(("CCOPT", "-O1 -fomit-frame-pointer"));
     }
@@ -59,9 +58,28 @@ fn main() {
         header.contains(&format!("\"{VERSION}\"")),
         "SPLAY reads the memory of {VERSION}, and Cargo has chosen another version: build with --locked"
     );
+    extract_headers(&out);
     println!("cargo:rustc-link-search=native={}", built.lib_dir().display());
     for library in built.libs() {
         // Whole, since `mlua-sys`, which needs it, may stand behind it on the linker's command line.
         println!("cargo:rustc-link-lib=static:+whole-archive={library}");
     }
+}
+
+/// Writes the module `headers`, with the values that headers.c lists.
+fn extract_headers(out: &Path) {
+    println!("cargo:rerun-if-changed=headers.c");
+    let source = fs::canonicalize("headers.c").expect("headers.c is beside the build script");
+    // The compiler gets LuaJIT's options from TARGET_CFLAGS only when cross-compiling.
+    let mut compiler = cc::Build::new().warnings(false).get_compiler().to_command();
+    compiler
+        .current_dir(out.join("luajit-build/src"))
+        .args(OPTIONS)
+        .args(["-I.", "-fno-lto", "-S", "-o", "-"]);
+    let output = compiler.arg(source).output().expect("start the C compiler");
+    assert!(output.status.success(), "compile headers.c: {}", String::from_utf8_lossy(&output.stderr));
+    let assembly = String::from_utf8_lossy(&output.stdout);
+    let lines: Vec<&str> =
+        assembly.lines().filter_map(|line| line.split('"').nth(1)?.strip_prefix("rust: ")).collect();
+    fs::write(out.join("headers.rs"), lines.join("\n")).expect("the folder is writable");
 }

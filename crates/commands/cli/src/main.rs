@@ -7,8 +7,8 @@ mod testbed;
 
 use std::process::ExitCode;
 
-use splay_engines::input::opened_files;
-use splay_engines::pool;
+use splay_common::opened_files;
+use splay_common::pool;
 use splay_engines::report::loaded_program;
 use splay_lualib as _;
 use splay_runtime::memory::Allocator;
@@ -26,8 +26,10 @@ fn main() -> ExitCode {
         pool::take_child_mark()
     };
     splay_drivers::mirror::start_if_requested();
+    // If an instance were the first to read the variable, it would count as an input of the run.
+    splay_model::invariants::are_checked();
     splay_services::init();
-    splay_runtime::registry::ship_modules(splay_engines::shipped::module);
+    splay_runtime::registry::ship_modules(splay_common::shipped::module);
     diagnostics::start();
     let status = command::parse()
         .and_then(|cli| command::execute(cli, is_child))

@@ -108,7 +108,7 @@ fn linting_changes_nothing_in_a_simulation() {
         Workspace::with(&format!("{COUNTS_A_SET}require 'splay.base' print({{}}, math.random())\n"));
     let simulate = |is_linted: bool| {
         let mut command = workspace.splay(&["sim", "app.lua", "-n", "2"]);
-        command.envs((!is_linted).then_some((splay_engines::pool::CHILD_VARIABLE, "1")));
+        command.envs((!is_linted).then_some((splay_common::pool::CHILD_VARIABLE, "1")));
         let outcome = Outcome::of(command).ended(0);
         assert_eq!(outcome.err.contains(WARNING), is_linted, "{outcome:?}");
         let recording =

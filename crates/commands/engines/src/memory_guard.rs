@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
+use splay_common::failure::{Failure, print_status};
 use splay_drivers::system::memory::{available_addresses, available_memory, own_memory};
 use splay_model::quantity::size_text;
-
-use crate::failure::{Failure, print_status};
 
 /// A run stops when less than this fraction of its own memory is left, which it needs to write its results. So of several
 /// processes, the largest stops first.

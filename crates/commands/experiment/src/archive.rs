@@ -11,10 +11,10 @@ use clap::{Args, ValueHint};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
-use splay_engines::failure::{Failure, print_status};
-use splay_engines::input::program_files::{files_below, read_file};
+use splay_common::failure::{Failure, print_status};
+use splay_common::program_files::{files_below, read_file};
+use splay_common::shipped;
 use splay_engines::report::loaded_program::sha256;
-use splay_engines::shipped;
 
 use crate::check::CommandLine;
 use crate::engine::Engine;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_machines::{NetworkArgs, Target};
 
 use crate::engine::Engine;

@@ -7,8 +7,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use sha2::{Digest, Sha256};
-use splay_engines::failure::{Failure, print_status};
-use splay_engines::shipped;
+use splay_common::failure::{Failure, print_status};
+use splay_common::shipped;
 use splay_model::seed::Seeding;
 
 use crate::FileArgs;

@@ -7,9 +7,9 @@ use std::process::{Command, ExitCode, Stdio};
 
 use clap::Args;
 use splay_chart::with_margin;
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
-use splay_engines::input::program_files::folder_of;
-use splay_engines::shipped;
+use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
+use splay_common::program_files::folder_of;
+use splay_common::shipped;
 
 use crate::check::CommandLine;
 use crate::interval::Estimate;

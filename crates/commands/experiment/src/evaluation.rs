@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
-use splay_engines::input::program_files::{ProgramFiles, files_below, read_file};
+use splay_common::failure::Failure;
+use splay_common::program_files::{ProgramFiles, files_below, read_file};
 
 use crate::file::Experiment;
 use crate::metrics::{self, ENGINE};

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 
-use splay_engines::failure::Failure;
-use splay_engines::shipped;
+use splay_common::failure::Failure;
+use splay_common::shipped;
 use toml::Spanned;
 use toml::de::DeValue;
 

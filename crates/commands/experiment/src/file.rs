@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::input::churn::read_toml_file;
 use splay_engines::sim::args::Seeds;
 use toml::de::{DeTable, DeValue};

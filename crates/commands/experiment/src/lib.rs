@@ -1,5 +1,7 @@
 //! `splay experiment`: runs every combination of a file's levels with every seed, and reports on them.
 
+#![forbid(unsafe_code)]
+
 mod archive;
 mod audience;
 mod check;
@@ -52,14 +54,17 @@ mod variant;
 mod verify;
 mod warnings;
 
+#[cfg(test)]
+use splay_lualib as _;
+
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::str::FromStr;
 
 use clap::{Args, Subcommand, ValueHint};
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
-use splay_engines::report::options::shell_line;
+use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
+use splay_common::shell::shell_line;
 use splay_machines::detached::{DetachArgs, Detached};
 use splay_machines::{MachineArgs, NetworkArgs, Servers};
 use splay_model::seed::Seeding;

@@ -6,10 +6,10 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
-use splay_engines::failure::Failure;
-use splay_engines::input::program_files::{files_below, read_file};
+use splay_common::failure::Failure;
+use splay_common::program_files::{files_below, read_file};
+use splay_common::shipped;
 use splay_engines::report::loaded_program::FrozenFiles;
-use splay_engines::shipped;
 use splay_model::seed::Seeding;
 
 use crate::check::CommandLine;

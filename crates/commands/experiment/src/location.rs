@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
 use splay_machines::{RemotePool, ReturnedFiles};
 
 use crate::RunOptions;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_machines::{NetworkArgs, Target};
 use splay_model::seed::Seeding;
 

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use splay_report::counters::COLUMNS;
-use splay_report::measures::{is_auxiliary, service_throughput, workload_seconds};
+use splay_reporters::counters::COLUMNS;
+use splay_reporters::measures::{is_auxiliary, service_throughput, workload_seconds};
 
 use crate::parts;
 use crate::statistic::Statistic;

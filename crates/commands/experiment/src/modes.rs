@@ -11,7 +11,7 @@ use splay_engines::report::options::Options;
 use splay_engines::run::args::{Jit, RunArgs};
 use splay_engines::sim::args::{LuaStates, SimArgs};
 use splay_engines::sim::release;
-use splay_report::results::read_json;
+use splay_reporters::results::read_json;
 
 use crate::engine::Engine;
 use crate::factor::Role;

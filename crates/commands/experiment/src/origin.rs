@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use toml::de::DeValue;
 
 use crate::source::{Lines, Value, in_order, text_of};

@@ -9,9 +9,9 @@ use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use serde_json::Value;
 use splay_chart::spreadsheet_text;
-use splay_engines::failure::Failure;
-use splay_report::results::read_json;
-use splay_report::{counters, traffic};
+use splay_common::failure::Failure;
+use splay_reporters::results::read_json;
+use splay_reporters::{counters, traffic};
 
 /// The load of each instance, from the summary of the run.
 pub const INSTANCES: &str = "instances.csv";

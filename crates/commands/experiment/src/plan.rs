@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::report::loaded_program::sha256;
 use splay_model::seed::{Seed, Seeding};
 

@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_model::similarity::most_similar;
 use toml::Spanned;
 use toml::de::DeValue;

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use serde::Deserialize;
-use splay_engines::failure::Failure;
-use splay_engines::pool::own_command;
-use splay_engines::temporary::TemporaryFolder;
+use splay_common::failure::Failure;
+use splay_common::pool::own_command;
+use splay_common::temporary::TemporaryFolder;
 
 use crate::check::{examples, wrong};
 use crate::factor::{Factor, Role, Setting};

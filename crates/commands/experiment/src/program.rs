@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use splay_engines::failure::Failure;
-use splay_engines::input::program_files::{ProgramFiles, folder_of, read_file};
+use splay_common::failure::Failure;
+use splay_common::program_files::{ProgramFiles, folder_of, read_file};
+use splay_common::shipped;
 use splay_engines::report::loaded_program::{FrozenFiles, Origin, sha256};
-use splay_engines::shipped;
 
 pub use earlier::own_files as files_of_earlier_run;
 

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
-use splay_engines::failure::print_status;
-use splay_report::progress;
+use splay_common::failure::print_status;
+use splay_reporters::progress;
 
 use crate::estimate::short;
 

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
+use splay_common::shipped;
 use splay_engines::report::loaded_program::sha256;
-use splay_engines::shipped;
 use splay_engines::sim::release;
 use splay_runtime::registry;
 

@@ -25,12 +25,12 @@ use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use splay_engines::failure::Failure;
-use splay_engines::input::opened_files::{self, Listing, OpenedFile, Stamp};
-use splay_engines::input::program_files::folder_of;
-use splay_engines::pool::own_command;
+use splay_common::failure::Failure;
+use splay_common::opened_files::{self, Listing, OpenedFile, Stamp};
+use splay_common::pool::own_command;
+use splay_common::program_files::folder_of;
+use splay_common::shipped;
 use splay_engines::report::loaded_program::FrozenFiles;
-use splay_engines::shipped;
 pub use splay_machines::OPENED_FILES;
 
 /// See the module.

@@ -8,16 +8,16 @@ use std::process::ExitStatus;
 use std::time::{Duration, SystemTime};
 
 use libc::SIGKILL;
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_NOT_LOGGED_IN};
-use splay_engines::input::opened_files::{self, fingerprint};
-use splay_engines::input::program_files::{folder_of, read_file};
+use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_NOT_LOGGED_IN};
+use splay_common::opened_files::{self, fingerprint};
+use splay_common::program_files::{folder_of, read_file};
+use splay_common::shipped;
 use splay_engines::report::loaded_program::{self, program_hash, sha256};
-use splay_engines::shipped;
 pub use splay_machines::ERRORS;
 use splay_report::checks::{CheckState, Checks};
-use splay_report::results::read_json;
-use splay_report::run_state::first_line;
-use splay_report::summary::first_error;
+use splay_reporters::results::read_json;
+use splay_reporters::run_state::first_line;
+use splay_reporters::summary::first_error;
 
 use crate::engine::Engine;
 use crate::loaded::Loaded;

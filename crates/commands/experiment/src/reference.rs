@@ -4,8 +4,8 @@ use std::io::Write;
 use std::path::Path;
 use std::process::Stdio;
 
-use splay_engines::failure::Failure;
-use splay_engines::pool::own_command;
+use splay_common::failure::Failure;
+use splay_common::pool::own_command;
 use splay_import::reference::ReferenceRow;
 use splay_import::text::decode;
 

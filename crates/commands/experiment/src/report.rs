@@ -17,7 +17,7 @@ mod x_axis;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
 
 use crate::comparison::{Compared, Comparison};
 use crate::file::Experiment;

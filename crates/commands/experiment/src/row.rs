@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use splay_engines::input::opened_files::Variables;
+use splay_common::opened_files::Variables;
 use splay_report::checks::Checks;
 
 use crate::engine::Engine;

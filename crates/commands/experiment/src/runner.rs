@@ -12,13 +12,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use rustix::process::Pid;
+use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
+use splay_common::interrupt::Interrupt;
+use splay_common::pool::{ChildEvent, Pool, cores};
+use splay_common::shell::shell_line;
 use splay_drivers::system::host;
 use splay_drivers::system::memory::available_memory;
-use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
-use splay_engines::interrupt::Interrupt;
-use splay_engines::pool::{ChildEvent, Pool, cores};
 use splay_engines::report::loaded_program::FrozenFiles;
-use splay_engines::report::options::shell_line;
 use splay_engines::sim::fork::adopt_orphans;
 use splay_engines::sim::prefix::{ForkAnswer, ForkRequest};
 use splay_machines::RemoteEvent;

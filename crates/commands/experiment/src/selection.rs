@@ -1,7 +1,7 @@
 //! `--seeds` and `--only`: a part of an experiment, for a first look.
 
 use clap::Args;
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
 use splay_engines::sim::args::Seeds;
 
 use crate::design::Design;

@@ -15,7 +15,7 @@ use rustix::fs::{Timespec, Timestamps, UTIME_NOW, futimens};
 use rustix::io::Errno;
 use rustix::process::{Pid, test_kill_process};
 use serde::{Deserialize, Serialize};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 /// Interval at which a process touches its mark.
 const TOUCH_INTERVAL: Duration = Duration::from_secs(10);

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::path::Path;
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_model::quantity::duration;
 use toml::Spanned;
 use toml::de::DeValue;

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 use crate::metrics;
 use crate::plan::{Candidate, PlannedRun};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
 
 use crate::engine::Engine;
 use crate::loaded::Loaded;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_model::similarity::most_similar;
 use toml::de::DeValue;
 

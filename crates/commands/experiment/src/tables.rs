@@ -6,7 +6,7 @@ use std::fs;
 use std::io::{BufReader, Read};
 
 use flate2::read::MultiGzDecoder;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 use crate::parts::{TABLES, compressed, optional_columns, whole_rows, with_optional};
 use crate::row::RunRecord;

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use splay_chart::number;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use toml::de::DeValue;
 
 use crate::decimal::ROUNDING_ERROR;

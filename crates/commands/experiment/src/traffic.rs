@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 use splay_model::churn::{ChurnTrace, NodeSession};
 use splay_model::message_kind::ALL_TRAFFIC;
-use splay_report::results::read_json;
-use splay_report::traffic::NAME;
+use splay_reporters::results::read_json;
+use splay_reporters::traffic::NAME;
 
 use crate::parts;
 

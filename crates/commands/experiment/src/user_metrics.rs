@@ -8,8 +8,8 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use splay_engines::failure::Failure;
-use splay_engines::input::program_files::read_file;
+use splay_common::failure::Failure;
+use splay_common::program_files::read_file;
 
 use crate::metrics::{self, Sample};
 use crate::read_files::ReadFiles;

@@ -5,7 +5,7 @@
 //! seeds and levels. `pack` and `clean` use only the full form.
 
 use clap::Args;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use toml::Spanned;
 use toml::de::{DeArray, DeTable, DeValue};
 

@@ -17,11 +17,11 @@ use std::process::ExitCode;
 
 use clap::{Args, ValueHint};
 use rand::seq::IteratorRandom;
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
-use splay_engines::report::options::shell_line;
-use splay_engines::shipped;
+use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
+use splay_common::shell::shell_line;
+use splay_common::shipped;
+use splay_common::temporary::TemporaryFolder;
 use splay_engines::sim::release;
-use splay_engines::temporary::TemporaryFolder;
 use splay_model::seed::Seeding;
 
 use crate::check::CommandLine;

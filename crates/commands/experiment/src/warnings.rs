@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use splay_engines::failure::print_status;
-use splay_engines::input::opened_files::fingerprint;
-use splay_engines::report::options::shell_line;
-use splay_engines::shipped;
+use splay_common::failure::print_status;
+use splay_common::opened_files::fingerprint;
+use splay_common::shell::shell_line;
+use splay_common::shipped;
 use splay_engines::sim::args::DEFAULT_TIME_LIMIT;
 use splay_model::message_kind;
 use splay_model::seed::Seeding;
-use splay_report::results::read_json;
+use splay_reporters::results::read_json;
 
 use crate::engine::Engine;
 use crate::loaded::Loaded;
@@ -244,7 +244,7 @@ fn warn_of_idle_factors(records: &[RunRecord], warnings: &mut Vec<String>) {
 
 /// Warns of instances that warm up while others measure.
 fn warn_of_late_warm_ups(records: &[RunRecord], warnings: &mut Vec<String>) {
-    let count = format!("{}.count", splay_report::measures::WARMING_UP);
+    let count = format!("{}.count", splay_reporters::measures::WARMING_UP);
     if records
         .iter()
         .flat_map(|record| &record.figures)

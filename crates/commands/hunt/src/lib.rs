@@ -5,3 +5,6 @@ pub mod explore;
 pub mod hunt;
 mod monitor;
 mod unchecked;
+
+#[cfg(test)]
+use splay_lualib as _;

@@ -1,6 +1,6 @@
 //! Finds undefined globals, unknown modules, and unknown members of modules.
 
-use splay_engines::hints::python;
+use splay_common::hints::python;
 use splay_model::similarity::most_similar;
 use splay_runtime::vm::suggest_library;
 

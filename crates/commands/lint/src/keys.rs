@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use splay_engines::hints::python;
+use splay_common::hints::python;
 use splay_model::similarity::most_similar;
 
 use crate::conditions::tested_expressions;

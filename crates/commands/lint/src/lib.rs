@@ -2,6 +2,8 @@
 //! check` reads the files and prints. Checks skip code that they can't follow. A check that recognizes a common
 //! mistake by its shape, without proving it, marks its finding as [`Severity::Suspicious`].
 
+#![forbid(unsafe_code)]
+
 mod arguments;
 mod blocking;
 mod calls;
@@ -42,7 +44,7 @@ use splay_lualib as _;
 
 use std::borrow::Cow;
 
-use splay_engines::hints::syntax_hint;
+use splay_common::hints::syntax_hint;
 use splay_runtime::program::{Program, ProgramError};
 
 pub use self::facts::Facts;

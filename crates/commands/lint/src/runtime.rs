@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_model::seed::Seed;
 use splay_runtime::host::{InstanceConfig, InstanceMode, OutputStream};
 use splay_runtime::program::Program;

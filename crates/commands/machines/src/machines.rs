@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender};
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
 use splay_model::quantity::size_text;
 
 use crate::args::Target;

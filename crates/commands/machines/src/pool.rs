@@ -1,5 +1,5 @@
 //! Processes of `splay` on other machines: runs of an experiment, runners of a hunt. It is to them what
-//! [`splay_engines::pool::Pool`] is to child processes.
+//! [`splay_common::pool::Pool`] is to child processes.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
 use serde::Serialize;
+use splay_common::failure::{Failure, print_status};
+use splay_common::opened_files;
+use splay_common::pool::ChildEvent;
 use splay_drivers::lua_files::FrozenFiles;
-use splay_engines::failure::{Failure, print_status};
-use splay_engines::input::opened_files;
-use splay_engines::pool::ChildEvent;
 
 use crate::args::Target;
 use crate::machines::{Agent, MachineEvent, Machines, Servers, counted_machines};

@@ -8,7 +8,7 @@ use elf::ElfBytes;
 use elf::endian::NativeEndian;
 use flate2::Compression;
 use flate2::bufread::GzEncoder;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// The fields of a 64-bit ELF header that lead to the table of sections.

@@ -5,9 +5,9 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
+use splay_common::failure::Failure;
+use splay_common::opened_files::Stamp;
 use splay_drivers::lua_files::FrozenFiles;
-use splay_engines::failure::Failure;
-use splay_engines::input::opened_files::Stamp;
 
 use crate::messages::{FilePart, Order};
 

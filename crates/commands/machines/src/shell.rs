@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::Receiver;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::process::{Pid, Signal, kill_process};
-use splay_engines::report::options::shell_line;
+use splay_common::shell::shell_line;
 
 use crate::link::{Inbox, Outbox};
 use crate::messages::{Hello, Order, Report, STATUS_ORPHANED, last_lines};

@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use crossbeam_channel::{Receiver, Sender, TryRecvError};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 use crate::args::{NetworkArgs, Target};
 use crate::machines::{MachineEvent, Machines, Servers};

@@ -2,6 +2,8 @@
 //! between its call and its answer, explains all results. The same for transactions over several keys. Pure: time is the
 //! order of events.
 
+#![forbid(unsafe_code)]
+
 mod blocks;
 mod check;
 mod contradiction;

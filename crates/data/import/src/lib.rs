@@ -1,5 +1,7 @@
 //! Readers of the tables and graphs that other programs write. They return the types of `splay-model`. Pure.
 
+#![forbid(unsafe_code)]
+
 pub mod churn;
 mod graph;
 pub mod latency;

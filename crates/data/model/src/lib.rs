@@ -2,11 +2,14 @@
 //!
 //! `splay-import` reads the files of other programs into it, and `splay-protocol` sends it between machines.
 
+#![forbid(unsafe_code)]
+
 pub mod access;
 pub mod churn;
 pub mod errno;
 pub mod faults;
 pub mod groups;
+pub mod invariants;
 pub mod job;
 pub mod layer;
 pub mod limits;

@@ -1,6 +1,8 @@
 //! The targets of `scripts/fuzz`: each takes bytes as a peer or a file could have them, and panics at a fault.
 //! Add the input of a finding to the examples of its target. The tests try them, and some seeded mutations.
 
+#![forbid(unsafe_code)]
+
 mod instance;
 mod nbd;
 mod recording;

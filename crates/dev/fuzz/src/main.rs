@@ -1,5 +1,6 @@
 //! Runs libFuzzer on the target that `SPLAY_FUZZ_TARGET` names. It writes the examples into the working folder, as a corpus.
 
+#![forbid(unsafe_code)]
 #![no_main]
 
 use std::sync::LazyLock;

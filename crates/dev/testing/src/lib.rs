@@ -1,5 +1,7 @@
 //! Reports skipped tests.
 
+#![forbid(unsafe_code)]
+
 use std::fs::File;
 use std::io::{Write, stderr};
 use std::{env, thread};

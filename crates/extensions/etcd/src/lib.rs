@@ -9,6 +9,8 @@
 //! 501, or 404 for an unknown member, and a removal through `/v2/admin/machines` gets 403. `/v2/admin/config`
 //! is stored, but has no effect.
 
+#![forbid(unsafe_code)]
+
 #[cfg(feature = "server")]
 pub mod disk;
 pub mod error;

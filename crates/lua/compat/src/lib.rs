@@ -9,6 +9,8 @@
 //!
 //! LuaJIT reports source that cannot be parsed.
 
+#![forbid(unsafe_code)]
+
 mod function_text;
 pub mod lexer;
 pub mod lua53;

@@ -3,6 +3,21 @@
 
 use mlua_sys as _;
 
+/// Opcodes, constants and offsets from LuaJIT's headers, under their C names. `GCtab_array` is the offset of that field.
+#[allow(non_upper_case_globals)]
+pub mod headers {
+    include!(concat!(env!("OUT_DIR"), "/headers.rs"));
+}
+
+/// Fails the build unless a Rust struct has the offsets, and optionally the size, that [`headers`] gives.
+#[macro_export]
+macro_rules! assert_layout {
+    ($mirror:ident { $($field:ident: $offset:ident),* $(,)? } $(size = $size:ident)?) => {
+        $(const _: () = assert!(std::mem::offset_of!($mirror, $field) == $crate::headers::$offset);)*
+        $(const _: () = assert!(size_of::<$mirror>() == $crate::headers::$size);)?
+    };
+}
+
 unsafe extern "C" {
     /// LuaJIT has a function named after its version.
     #[link_name = "luaJIT_version_2_1_1788856981"]

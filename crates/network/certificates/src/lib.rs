@@ -4,6 +4,8 @@
 //! A controller's own authority is a certificate that signs nothing but the controller's certificates, each valid for a few
 //! months. A client with the authority's fingerprint accepts all of them, and no others.
 
+#![forbid(unsafe_code)]
+
 /// The methods that check signatures, which do not depend on the accepted certificates.
 macro_rules! signatures {
     () => {

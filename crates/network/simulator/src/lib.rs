@@ -33,6 +33,8 @@
 //! * threads of the operating system: a single one runs everything.
 //! * events at the same instant: happen in the order in which they were caused.
 
+#![forbid(unsafe_code)]
+
 mod addresses;
 pub mod causes;
 mod disks;

@@ -14,7 +14,6 @@ mod held;
 mod hosts;
 mod ideal;
 pub mod inspect;
-#[cfg(debug_assertions)]
 mod invariants;
 mod local;
 mod multicast;
@@ -182,7 +181,6 @@ pub struct Network {
     paused: Vec<(Owner, Event)>,
     /// Messages that wait for an order to arrive; `None`: they arrive by themselves.
     held: Option<Box<HeldMessages>>,
-    #[cfg(debug_assertions)]
     ledger: invariants::Ledger,
 }
 
@@ -255,7 +253,6 @@ impl Network {
             queues: FlowQueues::default(),
             paused: Vec::new(),
             held: None,
-            #[cfg(debug_assertions)]
             ledger: invariants::Ledger::default(),
         }
     }
@@ -395,23 +392,27 @@ impl Network {
 
     /// Handles all events up to `now`.
     pub fn advance(&mut self, now: Time) {
+        let is_checked = splay_model::invariants::are_checked();
         while let Some((at, part)) = self.events.first()
             && at <= now
             && let Some(event) = self.events.take(part)
         {
-            #[cfg(debug_assertions)]
-            self.check_step(at);
+            if is_checked {
+                self.check_step(at);
+            }
             self.now = self.now.max(at);
             match event {
                 Event::Datagram(datagram) if self.model.is_none() => self.datagram(datagram),
                 event => self.handle(event),
             }
         }
-        #[cfg(debug_assertions)]
-        self.check_step(now);
+        if is_checked {
+            self.check_step(now);
+        }
         self.now = self.now.max(now);
-        #[cfg(debug_assertions)]
-        self.scan_if_due();
+        if is_checked {
+            self.scan_if_due();
+        }
     }
 
     /// Ends the reports of a socket that its owner has just emptied, unless an event is due. [`Network::report`] would do the

@@ -1,6 +1,8 @@
 //! The timing of connections and of limited links. The simulator and the emulation on real sockets share this crate, so
 //! that both follow one model. It has no clock, socket or random generator.
 
+#![forbid(unsafe_code)]
+
 pub mod byte_queue;
 pub mod fifo;
 pub mod link_queue;

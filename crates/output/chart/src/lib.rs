@@ -1,6 +1,8 @@
 //! Line plots as SVG, PDF and CSV, and as scripts for matplotlib. This file has their data; `layout.rs` turns it into a
 //! [`Picture`]. Lines differ by colour, dashes and marks, so that they survive printing in grey.
 
+#![forbid(unsafe_code)]
+
 mod axis;
 mod data;
 mod font;

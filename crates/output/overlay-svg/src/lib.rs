@@ -1,5 +1,7 @@
 //! Draws the overlay that the instances of a run exposed. Pure: data in, SVG out. Equal data give equal text.
 
+#![forbid(unsafe_code)]
+
 mod graph;
 mod labels;
 mod overlay;

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use serde_json::{Map, json};
-use splay_report::results::WriteError;
+use splay_reporters::results::WriteError;
 
 use super::PageData;
 

@@ -17,6 +17,8 @@
 //! them. Bytes of a connection count only as remote calls or as messages of `splay.messages`. A node that has
 //! ended well keeps its last status.
 
+#![forbid(unsafe_code)]
+
 mod census;
 mod connections;
 pub mod document;

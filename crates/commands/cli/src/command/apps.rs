@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use splay_engines::failure::Failure;
-use splay_engines::shipped::{Application, all, find, similar_names};
+use splay_common::failure::Failure;
+use splay_common::shipped::{Application, all, find, similar_names};
 
 use super::new::write_new;
 

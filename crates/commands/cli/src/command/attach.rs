@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Args, ValueHint};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::prompt;
 use splay_engines::prompt::attach::client::RemoteSession;
 use splay_engines::prompt::attach::socket;

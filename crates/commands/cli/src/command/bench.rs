@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use clap::Args;
-use splay_engines::failure::{Failure, print_status};
-use splay_engines::input::program_files::read_file;
-use splay_engines::report::options::shell_line;
-use splay_engines::shipped;
+use splay_common::failure::{Failure, print_status};
+use splay_common::program_files::read_file;
+use splay_common::shell::shell_line;
+use splay_common::shipped;
 
 use super::new::write_new;
 

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_protocol::api::Blacklist;
 
 use crate::testbed::{ControllerArgs, STATUSES};

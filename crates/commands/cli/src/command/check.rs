@@ -9,9 +9,9 @@ use std::process::ExitCode;
 use anstyle::{AnsiColor, Style};
 use clap::Args;
 use serde::Serialize;
-use splay_engines::excerpt::{excerpt, on_one_line};
-use splay_engines::failure::{Failure, print_status};
-use splay_engines::shipped::{self, program};
+use splay_common::excerpt::{excerpt, on_one_line};
+use splay_common::failure::{Failure, print_status};
+use splay_common::shipped::{self, program};
 use splay_lint::{
     FactIndex, Finding, FindingKind, RuntimeNames, RuntimeQuery, Severity, Source, is_library, query_runtime,
 };

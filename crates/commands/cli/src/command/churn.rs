@@ -8,10 +8,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
+use splay_common::shell::shell_line;
 use splay_engines::input::churn::{ExpandedChurn, Origin, SettingsArgs, load, read, warn};
 use splay_engines::input::run_args::SeedingArgs;
-use splay_engines::report::options::shell_line;
 use splay_import::churn::availability::{AvailabilityMeasurement, TraceSelection, TraceSelectionError};
 use splay_model::churn::{ChurnSchedule, ChurnStatistics, ChurnTrace};
 use splay_model::quantity::{duration, positive_duration};

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap_complete::Shell;
-use splay_engines::failure::Failure;
-use splay_engines::shipped::all;
+use splay_common::failure::Failure;
+use splay_common::shipped::all;
 
 use super::definition;
 

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
 
 use crate::testbed::client::path_segment;
 use crate::testbed::{ControllerArgs, STATUSES};

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde_json::json;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_reference::annotations::{Class, Entry, Example, Module, Text, Value};
 use splay_reference::catalogue::{GLOBALS, Named, catalogue, entries, full_name, is_called};
 use splay_reference::generate::{File, examples, pages, signature, stubs};

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use splay_engines::failure::Failure;
-use splay_engines::report::options::shell_line;
+use splay_common::failure::Failure;
+use splay_common::shell::shell_line;
 use splay_model::groups::sizes_in_environment;
 use splay_model::quantity::size_text;
 use splay_overlay_svg::{Overlay, PictureKind};
@@ -16,9 +16,9 @@ use splay_protocol::api::{
     Spread, thread_deaths,
 };
 use splay_protocol::session::Ending;
-use splay_report::check_results::DEFAULT_CHECK_TIME;
 use splay_report::checks::Checks;
-use splay_report::instance_set::InstanceSet;
+use splay_reporters::check_results::DEFAULT_CHECK_TIME;
+use splay_reporters::instance_set::InstanceSet;
 
 use crate::testbed::client::path_segment;
 use crate::testbed::outcome::{move_text, state_text};
@@ -475,7 +475,7 @@ pub fn kill(args: KillArgs) -> Result<ExitCode, Failure> {
         match client.send_empty("POST", &format!("/jobs/{}/kill", path_segment(id)), Some(&kill)) {
             Ok(()) => args.target.confirm(&format!("killing {id}"))?,
             Err(failure) if args.ids.len() > 1 && failure.status() == 9 => {
-                splay_engines::failure::print_status(&format!("{id}: {failure}"));
+                splay_common::failure::print_status(&format!("{id}: {failure}"));
                 failed = Some(failure.status());
             }
             Err(failure) => return Err(failure),

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_model::quantity::size_text;
 use splay_protocol::api::{NativeLib, NewNativeLib};
 

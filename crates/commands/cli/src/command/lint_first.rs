@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
-use splay_engines::failure::{Failure, print_status};
-use splay_engines::shipped;
+use splay_common::failure::{Failure, print_status};
+use splay_common::shipped;
 use splay_lint::{FindingKind, Severity};
 use splay_model::script::{NodeAmount, NodeSelector, Script};
-use splay_report::warnings::warn;
+use splay_reporters::warnings::warn;
 use splay_runtime::fork::compute_in_copy;
 
 use super::check::{Library, details, with_deep_stack};

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
 use crossbeam_channel::unbounded;
-use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
-use splay_engines::interrupt;
+use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
+use splay_common::interrupt;
 use splay_protocol::api::{Job, LogLine};
-use splay_report::instance_set::InstanceSet;
+use splay_reporters::instance_set::InstanceSet;
 
 use crate::testbed::checks::warn_of_overlaps;
 use crate::testbed::client::{Client, path_segment};

@@ -6,10 +6,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Args, ValueHint};
-use splay_engines::failure::{Failure, STATUS_INTERRUPTED, print_status};
+use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
+use splay_common::shipped::resolve;
 use splay_engines::input::inline_code::prepend_code;
 use splay_engines::report::source_errors::ProgramSources;
-use splay_engines::shipped::resolve;
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode, OutputStream};
 use splay_runtime::program::Program;
 use splay_runtime::standalone::{ProgramOutput, run_program};

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::{Args, Command, ValueHint};
 use clap_mangen::Man;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 use super::definition;
 

@@ -44,7 +44,7 @@ use std::process::ExitCode;
 use clap::builder::styling::{AnsiColor, Styles};
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::{replay, sim};
 use splay_experiment::{CommandLine, ExperimentArgs, TemporaryTestbed};
 use splay_hunt::{explore, hunt};

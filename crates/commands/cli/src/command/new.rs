@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, ValueEnum};
-use splay_engines::failure::Failure;
-use splay_engines::report::options::shell_line;
+use splay_common::failure::Failure;
+use splay_common::shell::shell_line;
 use splay_runtime::registry::sources;
 
 use crate::command::doc::write_stubs;

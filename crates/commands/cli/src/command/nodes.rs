@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
 use splay_model::node::is_loopback;
 use splay_model::quantity::size_text;
 use splay_protocol::api::{ChangeSplayd, Health, MachineStatus, Splayd, SplaydChange, SplaydState};

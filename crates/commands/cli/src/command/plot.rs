@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, ValueHint};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::prompt::attach::socket;
 use splay_engines::report::draw::{read, write};
 use splay_overlay_svg::PictureKind;
-use splay_report::views::{MAX_VIEWS_WITHOUT_PLOT, VIEW_FILE};
+use splay_reporters::views::{MAX_VIEWS_WITHOUT_PLOT, VIEW_FILE};
 
 const EXAMPLES: &str = "\
 Examples:

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use crossbeam_channel::{Receiver, Sender};
-use splay_engines::failure::{Failure, STATUS_BROKEN};
+use splay_common::failure::{Failure, STATUS_BROKEN};
+use splay_common::shipped;
 use splay_engines::input::inline_code::prepend_code;
 use splay_engines::prompt::{self, Session, SessionEvent};
 use splay_engines::run::engine::{Engine, EngineConfig, EvaluationStopper, Prompts};
 use splay_engines::run::input::DispatcherInput;
 use splay_engines::run::preflight;
-use splay_engines::shipped;
 use splay_model::seed::Seed;
 use splay_model::{Job, ListType, NodeLists, loopback_nodes};
 use splay_runtime::host::{

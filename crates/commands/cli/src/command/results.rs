@@ -7,11 +7,11 @@ use std::path::{Component, Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
 use splay_model::quantity::size_text;
 use splay_protocol::api::ResultFile;
 use splay_protocol::session::Ending;
-use splay_report::instance_set::InstanceSet;
+use splay_reporters::instance_set::InstanceSet;
 
 use crate::testbed::client::{Client, path_segment};
 use crate::testbed::missing_results::{Missing, STATUS_MISSING_RESULTS, is_whole};

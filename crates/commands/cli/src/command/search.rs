@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 /// Returns the given files, and from the given folders the files whose names end in `suffix`, in a fixed
 /// order. Without any, searches the current folder.

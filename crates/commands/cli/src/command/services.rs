@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, FromArgMatches, Subcommand};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_services::{SERVICES, ServiceCommand};
 
 /// The chosen command and its options.

@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
-use splay_engines::failure::{Failure, print_status};
-use splay_engines::input::program_files::read_program;
+use splay_common::failure::{Failure, print_status};
+use splay_common::interrupt::Interrupt;
+use splay_common::program_files::read_program;
+use splay_common::shipped::program;
 use splay_engines::input::run_args::{OutputArgs, ResultsArgs};
-use splay_engines::interrupt::Interrupt;
-use splay_engines::shipped::program;
 use splay_model::access::ACCESS_VARIABLE;
 use splay_model::quantity::positive_duration;
 use splay_protocol::api::{Health, Submit, Submitted};

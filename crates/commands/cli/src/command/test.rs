@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use splay_engines::failure::{Failure, STATUS_INTERRUPTED};
+use splay_common::failure::{Failure, STATUS_INTERRUPTED};
+use splay_common::shell::shell_line;
+use splay_common::shipped::{argument_of, program};
 use splay_engines::input::run_args::SeedingArgs;
-use splay_engines::report::options::shell_line;
 use splay_engines::report::source_errors::ProgramSources;
-use splay_engines::shipped::{argument_of, program};
 use splay_model::seed::{Seed, Seeding};
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode};
 use splay_runtime::program::Program;

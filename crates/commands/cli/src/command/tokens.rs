@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
 use splay_model::node::is_loopback;
 use splay_model::quantity::positive_duration;
 use splay_protocol::api::{CreatedJoinToken, CreatedToken, JoinTokenInfo, NewJoinToken, NewToken, Token};

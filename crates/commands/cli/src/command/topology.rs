@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::input::run_args::SeedingArgs;
 use splay_engines::input::topology::{
     check_generator_units, parse_topology_file, read_topology, read_topology_file,

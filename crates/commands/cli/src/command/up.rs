@@ -11,7 +11,7 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
 use splay_engines::run::preflight;
 use splay_engines::run::reservation::{Reservation, Reservations};
 use splay_experiment::TemporaryTestbed;

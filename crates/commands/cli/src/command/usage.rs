@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use serde::Serialize;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_protocol::api::JobSummary;
 
 use crate::testbed::table::Table;

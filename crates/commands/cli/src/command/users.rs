@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand, ValueEnum};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::input::password::read_password;
 use splay_protocol::api::{ChangeUser, NewUser, Role, User};
 

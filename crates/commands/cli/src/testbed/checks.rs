@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::report::layer_members::OverlapWarning;
 use splay_history::{Model, Phase, Value};
 use splay_model::groups::Groups;
 use splay_protocol::api::{ErrorCode, Job, JobState, TIME_LIMIT};
 use splay_protocol::job_reports::{JobReport, OperationStep, ReportKind};
 use splay_report::CheckReport;
-use splay_report::check_results::CheckResults;
 use splay_report::checks::{CheckKind, CheckStage, Checks, Gap, from_word};
+use splay_reporters::check_results::CheckResults;
 
 use super::client::{Client, path_segment};
 use super::conditions::Conditions;

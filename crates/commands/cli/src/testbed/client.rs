@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_model::quantity::size_and_limit_text;
 use splay_protocol::api::{BASE, ErrorBody, ErrorCode, Health};
 use ureq::unversioned::resolver::DefaultResolver;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use splay_protocol::api::{Job, JobEventKind};
 use splay_protocol::job_reports::ReportKind;
-use splay_report::machines::{MachineClock, Outage};
+use splay_reporters::machines::{MachineClock, Outage};
 
 /// A fault that is later than this on some machine gets a warning. Beyond the second value, the run doesn't count.
 const FAULT_DELAYS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));

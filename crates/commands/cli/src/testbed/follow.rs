@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_protocol::api::{ErrorCode, JobEvent, LogLine};
 use splay_protocol::job_reports::{JobReport, ReportKind};
 

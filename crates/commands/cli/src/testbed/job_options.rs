@@ -6,7 +6,7 @@ use std::time::Duration;
 use splay_engines::input::churn::Origin;
 use splay_engines::report::options::Options;
 use splay_model::seed::Seed;
-use splay_report::check_results::DEFAULT_CHECK_TIME;
+use splay_reporters::check_results::DEFAULT_CHECK_TIME;
 
 use super::submission::JobRequest;
 

@@ -2,7 +2,7 @@
 
 use anstyle::{AnsiColor, Style};
 use splay_protocol::api::LogLine;
-use splay_report::terminal::COLOURS;
+use splay_reporters::terminal::COLOURS;
 
 use super::times::log_time;
 

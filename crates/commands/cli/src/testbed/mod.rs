@@ -23,7 +23,7 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use clap::Args;
 use serde::Serialize;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_protocol::api::{Job, ResultFile};
 
 use self::client::{Client, path_segment};

@@ -36,7 +36,7 @@ pub fn state_text(state: JobState) -> String {
 
 /// Describes a job: `job 7 ended: 20 instances, 20 finished`.
 pub fn summary_text(job: &JobSummary) -> String {
-    let instances = splay_report::summary::instances(job.instances);
+    let instances = splay_reporters::summary::instances(job.instances);
     let mut text =
         format!("job {} {}: {instances}, {} finished", job.id, state_text(job.state), job.finished);
     for (count, what) in [(job.failed, "failed"), (job.running, "running")] {

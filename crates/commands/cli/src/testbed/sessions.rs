@@ -7,7 +7,7 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Session {

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::input::churn::{ExpandedChurn, Origin, interpret, read, read_toml_file, warn};
 use splay_engines::input::groups::{check_pins, divide};
 use splay_engines::input::scenario::{Scenario, ScenarioSource, initial_instances};
@@ -16,7 +16,7 @@ use splay_model::seed::Seed;
 use splay_model::topology::{Generator, SITES_VARIABLE};
 use splay_protocol::submission::{Draft, FileError, KEYS, Note, Value, read_header, read_toml};
 use splay_protocol::submission::{PlaceOrder, Submission};
-use splay_report::warnings;
+use splay_reporters::warnings;
 
 /// The keys that `-h` shows; `--help` shows all.
 const IN_SHORT_HELP: [&str; 11] = [

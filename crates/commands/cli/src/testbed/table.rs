@@ -16,7 +16,7 @@ impl Table {
     }
 
     pub fn row<const N: usize>(&mut self, cells: [String; N]) {
-        debug_assert_eq!(N, self.heading.len());
+        assert_eq!(N, self.heading.len());
         self.rows.push(cells.into());
     }
 

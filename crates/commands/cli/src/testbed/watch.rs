@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, unbounded};
 use indicatif::{ProgressBar, ProgressStyle};
-use splay_engines::failure::{
+use splay_common::failure::{
     Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_UNDECIDED, print_status,
 };
-use splay_engines::interrupt;
+use splay_common::interrupt;
 use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill};
 use splay_report::checks::{CheckState, Checks, Gap};
 

@@ -1,9 +1,9 @@
 //! `--groups`, as all engines check it.
 
+use splay_common::failure::Failure;
 use splay_model::groups::{Group, Groups};
 
 use super::churn::ExpandedChurn;
-use crate::failure::Failure;
 
 fn usage(message: String) -> Failure {
     Failure::Usage(format!("--groups: {message}"))

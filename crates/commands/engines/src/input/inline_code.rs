@@ -1,8 +1,7 @@
 //! Lua code of the command line (`-e`) that runs before a program.
 
+use splay_common::failure::Failure;
 use splay_runtime::program::Program;
-
-use crate::failure::Failure;
 
 /// Prepends code to the first line of a program, so that its line numbers stay the same.
 pub fn prepend_code(code: &[String], source: Vec<u8>) -> Result<Vec<u8>, Failure> {

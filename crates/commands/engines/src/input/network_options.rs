@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use serde::{Serialize, Serializer};
+use splay_common::failure::Failure;
 use splay_model::groups::Groups;
 use splay_model::quantity::{check_delay_unit, duration, rate, share};
 use splay_model::seed::Seed;
@@ -14,7 +15,6 @@ use splay_simulator::network::LOOPBACK_LATENCY;
 use splay_simulator::{NetworkConfig, TcpModel};
 
 use super::topology::{PlacedTopology, check_generator_units};
-use crate::failure::Failure;
 
 /// One-way latency without `--latency` and `--topology`.
 const DEFAULT_LATENCY: Duration = Duration::from_millis(20);

@@ -4,8 +4,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead as _, IsTerminal as _, Read, Write as _};
 
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
-
-use crate::failure::Failure;
+use splay_common::failure::Failure;
 
 /// Byte of Ctrl-C while the terminal does not turn keys into signals.
 const CTRL_C: u8 = 3;

@@ -9,8 +9,7 @@ use splay_model::groups::Group;
 use splay_model::quantity::{positive_duration, size};
 use splay_model::seed::Seeding;
 use splay_overlay_svg::PictureKind;
-
-use splay_report::instance_set::InstanceSet;
+use splay_reporters::instance_set::InstanceSet;
 
 /// `--seeding`, for every command that has a seed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Args)]

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
+use splay_common::failure::Failure;
 use splay_model::churn::{ChurnSchedule, ChurnTrace, ExpandOptions};
 use splay_model::faults::Fault;
 use splay_model::groups::{Group, Groups};
@@ -14,7 +15,6 @@ use splay_model::seed::Seed;
 use splay_protocol::submission::Submission;
 use splay_runtime::vm::compile_in_new_state;
 
-use crate::failure::Failure;
 use crate::input::churn::{self, ExpandedChurn};
 
 /// `--churn` and the options that change it.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Mutex;
 
+use splay_common::failure::Failure;
 use splay_import::latency::LatencyOptions;
 use splay_import::text::decode;
 use splay_model::access::ACCESS_VARIABLE;
@@ -11,9 +12,7 @@ use splay_model::groups::{Group, Groups};
 use splay_model::quantity::check_delay_unit;
 use splay_model::seed::Seed;
 use splay_model::topology::{Generator, Pins, SITES_VARIABLE, Shape, Topology};
-use splay_report::warnings::{remark, warn};
-
-use crate::failure::Failure;
+use splay_reporters::warnings::{remark, warn};
 
 /// A topology with the nodes of a job.
 #[derive(Debug)]

@@ -11,10 +11,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use crossbeam_channel::{Receiver, Sender};
+use splay_common::failure::{Failure, print_status};
 use splay_runtime::host::{Completion, EvaluationOutcome, OutputStream};
 use splay_runtime::vm::{Completeness, completeness};
 
-use crate::failure::{Failure, print_status};
 use screen::{Screen, StandardStreams};
 
 /// Evaluates code and sends a [`SessionEvent`] for each result.

@@ -4,9 +4,8 @@ use std::io::{self, Write};
 
 use anstyle::{AnsiColor, Style};
 use rustyline::ExternalPrinter;
+use splay_common::failure::print_status;
 use splay_runtime::host::OutputStream;
-
-use crate::failure::print_status;
 
 pub trait Screen: Send {
     /// Output of a program, or values; without the final newline.

@@ -16,10 +16,10 @@ use rustyline::validate::{ValidationContext, ValidationResult, Validator};
 use rustyline::{CompletionType, Config, Context, Editor, Helper};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
+use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
 
 use super::screen::{EditorOutput, Screen, StandardStreams};
 use super::{EvaluationEnd, Session, SessionEvent, evaluate_one, history, is_complete, spawn_presenter};
-use crate::failure::{Failure, STATUS_INTERRUPTED, print_status};
 
 const HISTORY_ENTRIES: usize = 2000;
 

@@ -17,13 +17,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
+use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
+use splay_common::interrupt::Interrupt;
 use splay_model::quantity::{duration, duration_text};
-use splay_report::instance_set::InstanceSet;
+use splay_reporters::instance_set::InstanceSet;
 use splay_simulator::recording::{EntryKind, Recorder};
 use splay_viewer::{PageHead, write_page};
 
-use crate::failure::{Failure, STATUS_INTERRUPTED, print_status};
-use crate::interrupt::Interrupt;
 use crate::sim::compare::{STATUS_DIFFERS, describe_difference};
 use crate::sim::{listing, recording};
 pub use repeat::repeat_run;

@@ -4,6 +4,8 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use splay_common::failure::Failure;
+use splay_common::temporary::TemporaryFolder;
 use splay_simulator::recording::difference::between;
 use splay_simulator::recording::{Entry, Reader};
 use splay_viewer::watch;
@@ -11,10 +13,8 @@ use splay_viewer::watch;
 use super::repeat::StartedRun;
 use super::rerun::Setup;
 use super::stopped_early;
-use crate::failure::Failure;
 use crate::sim::compare::describe_difference;
 use crate::sim::recording;
-use crate::temporary::TemporaryFolder;
 
 /// Returns the entries of a recording with notes. Fails if the run does not repeat.
 pub(super) fn with_notes(file: &Path) -> Result<Reader, Failure> {

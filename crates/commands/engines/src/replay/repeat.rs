@@ -6,9 +6,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_report::RunSink;
+use splay_common::failure::Failure;
 use splay_report::event::{Event, StopCause};
-use splay_report::run_state::RunState;
+use splay_reporters::RunSink;
+use splay_reporters::run_state::RunState;
 use splay_runtime::host::Report;
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
@@ -16,7 +17,6 @@ use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation};
 use splay_viewer::{PageData, PageHead, ViewerRecorder, watch};
 
-use crate::failure::Failure;
 use crate::report::options::Options;
 use crate::report::source_errors::ProgramSources;
 use crate::sim::compare::describe_difference;

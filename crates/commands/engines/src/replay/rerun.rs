@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_common::failure::{Failure, print_status};
 use splay_runtime::host::Report;
 use splay_runtime::program::Program;
 use splay_simulator::Simulation;
@@ -12,7 +13,6 @@ use splay_simulator::recording::difference::Difference;
 use splay_simulator::recording::{EntryKind, Reader, Recorder};
 use splay_simulator::simulation::Progress;
 
-use crate::failure::{Failure, print_status};
 use crate::report::options::Options;
 use crate::sim::args::SimArgs;
 use crate::sim::folders::InstanceFolders;

@@ -6,6 +6,7 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
+use splay_common::failure::Failure;
 use splay_drivers::driver::Step;
 use splay_model::message_kind;
 use splay_runtime::host::Report;
@@ -18,7 +19,6 @@ use splay_simulator::steps::NodeStep;
 
 use super::cancellation::{Cancellation, Target};
 use super::rerun::{Setup, run_to, stopped_early};
-use crate::failure::Failure;
 use crate::sim::folders::InstanceFolders;
 
 /// The run pauses at most this long after an instant. A shorter time would cut a pass of the driver short, and change the run.

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use splay_model::groups::Groups;
 use splay_report::event::{Event, EventKind};
-use splay_report::instance_set::InstanceSet;
-use splay_report::reporter::{Reporter, ReporterError};
-use splay_report::run_state::RunState;
-use splay_report::warnings::warn;
 use splay_report::{CheckReport, InstanceNumber};
+use splay_reporters::instance_set::InstanceSet;
+use splay_reporters::reporter::{Reporter, ReporterError};
+use splay_reporters::run_state::RunState;
+use splay_reporters::warnings::warn;
 
 pub struct RestartWarning {
     groups: Groups,

@@ -3,10 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use splay_common::failure::{Failure, print_status};
 use splay_overlay_svg::{Overlay, PictureKind};
-use splay_report::views::VIEW_FILE;
-
-use crate::failure::{Failure, print_status};
+use splay_reporters::views::VIEW_FILE;
 
 /// Draws the requested pictures and prints their paths. Returns an exit status: 0 if all were drawn.
 pub fn draw(folder: &Path, kinds: &[PictureKind]) -> u8 {

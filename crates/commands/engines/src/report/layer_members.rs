@@ -7,9 +7,9 @@ use splay_model::groups::Groups;
 use splay_model::layer::{self, LayerSettings, Setting};
 use splay_report::InstanceNumber;
 use splay_report::event::{Event, EventKind};
-use splay_report::reporter::{Reporter, ReporterError};
-use splay_report::run_state::RunState;
-use splay_report::warnings::warn;
+use splay_reporters::reporter::{Reporter, ReporterError};
+use splay_reporters::run_state::RunState;
+use splay_reporters::warnings::warn;
 
 pub struct OverlapWarning {
     groups: Groups,

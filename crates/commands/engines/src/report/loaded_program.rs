@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use splay_common::program_files::{folder_of, module_files};
 use splay_drivers::lua_files::{self, LoadedFile};
-pub use splay_drivers::lua_files::{FrozenFiles, Origin};
 use splay_report::event::Event;
-use splay_report::reporter::{Reporter, ReporterError};
-use splay_report::results::{Results, WriteError};
-use splay_report::run_state::RunState;
-use splay_report::warnings::warn;
+use splay_reporters::reporter::{Reporter, ReporterError};
+use splay_reporters::results::{Results, WriteError};
+use splay_reporters::run_state::RunState;
+use splay_reporters::warnings::warn;
 
-use crate::input::program_files::{folder_of, module_files};
+pub use splay_drivers::lua_files::{FrozenFiles, Origin};
 
 /// The folder of the copies.
 pub const FOLDER: &str = "program";

@@ -21,28 +21,29 @@
 //! * `lua_states`: in a simulation: `shared` or `separate`.
 //! * `judge_after_seconds`: in a simulation with `--judge-after`: its time.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::Serialize;
+use splay_common::failure::Failure;
+use splay_common::shell::shell_line;
+use splay_common::shipped::{argument_of, describe, without_folder};
 use splay_model::ListType;
 use splay_model::groups::Groups;
 use splay_model::quantity::duration_text;
 use splay_model::seed::Seed;
 use splay_overlay_svg::PictureKind;
 use splay_protocol::submission::PlaceOrder;
-use splay_report::check_results::DEFAULT_CHECK_TIME;
 use splay_report::event::seconds;
-use splay_report::instance_set::InstanceSet;
-use splay_report::views::MAX_VIEWS_WITHOUT_PLOT;
 use splay_report::{Engine, RunDescription};
+use splay_reporters::check_results::DEFAULT_CHECK_TIME;
+use splay_reporters::instance_set::InstanceSet;
+use splay_reporters::views::MAX_VIEWS_WITHOUT_PLOT;
 use splay_runtime::host::SandboxConfig;
-use splay_viewer::{PageHead, Words};
+use splay_viewer::{PageHead, Words, WordsError};
 
-use crate::failure::Failure;
 use crate::input::churn::read_script;
 use crate::input::network_options::NetworkOptions;
-use crate::shipped::{argument_of, describe, without_folder};
 
 /// Limit for the Lua heap of a sandboxed instance without `--memory`: the default of splayds.
 pub const SANDBOX_MEMORY_BYTES: u64 = 20 << 20;
@@ -195,7 +196,7 @@ impl Options {
             title: None,
             faults: faults.unwrap_or_default(),
             served: false,
-            words: Words::beside(&self.app)?,
+            words: viewer_words(&self.app)?,
             explanation: None,
             hide_paths: without_folder,
         })
@@ -268,17 +269,12 @@ pub fn check_only(only: Option<&InstanceSet>, instances: u32) -> Result<(), Fail
     }
 }
 
-/// Quotes words for a shell.
-pub fn shell_line(words: &[String]) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./,:=@%+".contains(c);
-    let quote = |word: &String| {
-        if word.chars().all(plain) && !word.is_empty() {
-            word.clone()
-        } else {
-            format!("'{}'", word.replace('\'', r"'\''"))
-        }
-    };
-    words.iter().map(quote).collect::<Vec<_>>().join(" ")
+/// Reads the words with which the trace viewer describes a program, if it has any.
+pub fn viewer_words(program: &Path) -> Result<Option<Words>, Failure> {
+    Words::beside(program).map_err(|error| match error {
+        WordsError::Read { path, source } => Failure::Read { path, source },
+        WordsError::Invalid { path, line, message } => Failure::Options { path, line, message },
+    })
 }
 
 /// The sandbox of an instance with the default limits of a testbed and a single port.
@@ -291,15 +287,4 @@ fn optional_seconds<S: serde::Serializer>(
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     duration.map(|duration| duration.as_secs_f64()).serialize(serializer)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn shell_words_are_quoted() {
-        let words = ["splay", "a b", "it's", ""].map(str::to_owned);
-        assert_eq!(shell_line(&words), r"splay 'a b' 'it'\''s' ''");
-    }
 }

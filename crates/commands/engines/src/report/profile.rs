@@ -5,12 +5,11 @@ use std::fmt::Write as _;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use splay_common::failure::{Failure, print_status};
 use splay_overlay_svg::svg::escape;
-use splay_report::protobuf::Message;
-use splay_report::results::Results;
+use splay_reporters::protobuf::Message;
+use splay_reporters::results::Results;
 use splay_runtime::profile::{Profile, ProfileFrame, SAMPLE_INTERVAL};
-
-use crate::failure::{Failure, print_status};
 
 const PICTURE: &str = "profile.svg";
 const PPROF: &str = "profile.pb.gz";

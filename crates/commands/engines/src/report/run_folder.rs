@@ -3,16 +3,17 @@
 use std::sync::Arc;
 
 use jiff::Timestamp;
+use splay_common::failure::Failure;
 use splay_model::loopback_nodes;
 use splay_model::topology::Topology;
-use splay_report::results::Results;
-use splay_report::terminal::{OutputStyle, Verbosity};
-use splay_report::views::ViewFile;
-use splay_report::warnings::warn;
-use splay_report::{Engine, RunDescription, RunSink};
+use splay_report::{Engine, RunDescription};
+use splay_reporters::RunSink;
+use splay_reporters::results::Results;
+use splay_reporters::terminal::{OutputStyle, Verbosity};
+use splay_reporters::views::ViewFile;
+use splay_reporters::warnings::warn;
 use splay_simulator::simulation::nodes;
 
-use crate::failure::Failure;
 use crate::input::churn::ExpandedChurn;
 use crate::input::run_args::{OutputArgs, ResultsArgs};
 use crate::report::assumptions::RestartWarning;

@@ -5,12 +5,11 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::path::{Component, Path, PathBuf};
 
+use splay_common::excerpt::excerpt;
+use splay_common::hints::{runtime_hint, syntax_hint};
 use splay_report::{EndReason, Report};
 use splay_runtime::program::Program;
 use splay_runtime::registry::sources;
-
-use crate::excerpt::excerpt;
-use crate::hints::{runtime_hint, syntax_hint};
 
 /// Separates the message of an error from its traceback.
 const TRACEBACK: &str = "stack traceback:";

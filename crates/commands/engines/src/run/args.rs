@@ -5,15 +5,15 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum, ValueHint};
+use splay_common::failure::STATUSES;
+use splay_common::shipped::program;
 use splay_model::quantity::positive_duration;
 use splay_model::seed::Seed;
 use splay_model::topology::Generator;
 use splay_protocol::submission::PlaceOrder;
 
-use crate::failure::STATUSES;
 use crate::input::run_args::{InstanceArgs, OutputArgs, ResultsArgs, SeedingArgs};
 use crate::input::scenario::{ScenarioArgs, initial_instances};
-use crate::shipped::program;
 
 const SHORT_EXAMPLES: &str = "\
 Examples:

@@ -1,8 +1,8 @@
 //! Tells attached prompts that their instance has ended.
 
 use splay_report::event::{Event, EventKind};
-use splay_report::reporter::{Reporter, ReporterError};
-use splay_report::run_state::RunState;
+use splay_reporters::reporter::{Reporter, ReporterError};
+use splay_reporters::run_state::RunState;
 
 use super::prompt_server::PromptServer;
 

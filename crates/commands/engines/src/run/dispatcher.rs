@@ -4,8 +4,9 @@
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, TryRecvError};
+use splay_report::EndReason;
 use splay_report::event::{Event, EventKind, StopCause};
-use splay_report::{EndReason, RunSink};
+use splay_reporters::RunSink;
 
 use crate::report::source_errors::ProgramSources;
 use crate::run::engine::Engine;
@@ -147,8 +148,8 @@ impl Dispatcher {
 
 #[cfg(test)]
 mod tests {
-    use splay_report::run_state::RunState;
     use splay_report::{Report, ResourceUsage};
+    use splay_reporters::run_state::RunState;
 
     use super::*;
 

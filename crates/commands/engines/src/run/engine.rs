@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender};
+use splay_common::failure::Failure;
 use splay_drivers::emulation::JobTraffic;
 use splay_drivers::real::Waker;
 use splay_model::{Job, NodeLists};
@@ -18,10 +19,8 @@ use splay_runtime::host::{InstanceConfig, InstanceNumber, Report, WorkerConfig};
 use splay_runtime::vm::Interrupter;
 use splay_runtime::worker::{self, NewWorker, StepResult, Worker, WorkerActivity, WorkerLoad};
 
-use crate::failure::Failure;
 use crate::run::input::DispatcherInput;
 use fault_targets::FaultTargets;
-
 pub use prompts::{Command, EvaluationStopper, Prompts};
 pub use scenario_runner::ScenarioRun;
 use scenario_runner::{InstanceFactory, WorkerShare, run_scenario};

@@ -1,13 +1,13 @@
 //! Fills in the options of a run over real sockets.
 
+use splay_common::failure::Failure;
+use splay_common::pool::cores;
 use splay_model::quantity::duration_text;
 use splay_protocol::submission::PlaceOrder;
 
 use super::args::{Jit, RunArgs};
-use crate::failure::Failure;
 use crate::input::churn::{ExpandedChurn, Origin};
 use crate::input::groups::{check_pins, divide};
-use crate::pool::cores;
 use crate::report::options::{Options, SANDBOX_MEMORY_BYTES, check_only};
 
 /// Above the well-known ports, and below the ports of outgoing connections.

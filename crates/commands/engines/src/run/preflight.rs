@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, ipproto, socket_with, sockopt};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use splay_common::failure::Failure;
 
-use crate::failure::Failure;
 use crate::run::reservation::{Reservation, Reservations};
 
 /// File descriptors of the command itself: terminal, results, and two for each worker.

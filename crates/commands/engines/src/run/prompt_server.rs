@@ -11,12 +11,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender};
+use splay_common::failure::Failure;
 use splay_runtime::host::{
     EvaluationNumber, EvaluationOutcome, EvaluationReport, InstanceNumber, OutputStream,
 };
 
 use super::engine::{EvaluationStopper, Prompts};
-use crate::failure::Failure;
 use crate::prompt::attach::socket::RunSocket;
 use crate::prompt::attach::wire::{self, PromptRequest, RunMessage, VERSION};
 

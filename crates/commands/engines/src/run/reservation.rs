@@ -11,7 +11,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::failure::{Failure, ReservedPorts};
+use splay_common::failure::{Failure, ReservedPorts};
 
 /// Lock file that serializes access to the reservations.
 const LOCK_FILE: &str = "gate";

@@ -8,6 +8,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::{Args, Parser, ValueEnum, ValueHint};
+use splay_common::shipped::program;
 use splay_model::quantity::positive_duration;
 use splay_model::seed::Seed;
 use splay_simulator::simulation::MAX_INSTANCES;
@@ -15,7 +16,6 @@ use splay_simulator::simulation::MAX_INSTANCES;
 use crate::input::network_options::NetworkOptions;
 use crate::input::run_args::{InstanceArgs, OutputArgs, ResultsArgs, SeedingArgs};
 use crate::input::scenario::ScenarioArgs;
-use crate::shipped::program;
 
 const SHORT_EXAMPLES: &str = "\
 Examples:

@@ -24,14 +24,13 @@ use pcap_file::pcapng::blocks::interface_description::{
     InterfaceDescriptionBlock, InterfaceDescriptionOption, InterfaceTsResolution,
 };
 use pcap_file::pcapng::{PcapNgWriteError, PcapNgWriter};
+use splay_common::failure::Failure;
 use splay_simulator::EPOCH;
 use splay_simulator::Time;
 use splay_simulator::dissect::payload::address;
 use splay_simulator::observer::{Observation, Observer};
 use splay_simulator::recording::EntryKind;
 use splay_tcp_model::tcp::SEGMENT_BYTES;
-
-use crate::failure::Failure;
 
 /// Initial values of Linux for the hop limit and the receive window.
 const TIME_TO_LIVE: u8 = 64;

@@ -5,6 +5,10 @@ use std::io;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 
+use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
+use splay_common::interrupt::Interrupt;
+use splay_common::pool::{execute_all, own_command};
+use splay_common::temporary::TemporaryFolder;
 use splay_runtime::program::Program;
 use splay_simulator::recording::Entry;
 use splay_simulator::recording::difference::{Difference, between};
@@ -12,11 +16,7 @@ use splay_simulator::recording::difference::{Difference, between};
 use super::args::SimArgs;
 use super::listing::format_entry;
 use super::recording;
-use crate::failure::{Failure, STATUS_INTERRUPTED, print_status};
-use crate::interrupt::Interrupt;
-use crate::pool::{execute_all, own_command};
 use crate::report::options::Options;
-use crate::temporary::TemporaryFolder;
 
 /// Two runs of the same simulation differ.
 pub const STATUS_DIFFERS: u8 = 9;

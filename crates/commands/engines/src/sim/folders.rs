@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 use rustix::io::FdFlags;
+use splay_common::failure::Failure;
+use splay_common::temporary::TemporaryFolder;
 use splay_drivers::disk::FileUse;
 use splay_runtime::fork::descriptors::{link_of, open_descriptors, replace_descriptor};
 
-use crate::failure::Failure;
 use crate::report::options::Options;
-use crate::temporary::TemporaryFolder;
 
 /// Lowest number of the descriptor. It is above those that are in use, so that all runs have the same one.
 const DESCRIPTOR: RawFd = 100;

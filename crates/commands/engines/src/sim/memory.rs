@@ -1,10 +1,9 @@
 //! Finds out before virtual time begins whether the instances of a simulation fit into the memory.
 
 use rustix::process::{Resource, getrlimit};
+use splay_common::failure::Failure;
 use splay_drivers::system::memory::{available_memory, own_memory};
 use splay_model::quantity::size_text;
-
-use crate::failure::Failure;
 
 /// Memory of an instance whose program does nothing.
 const LEAST_INSTANCE_BYTES: u64 = 900;

@@ -17,13 +17,13 @@ pub mod run;
 mod run_reporter;
 pub(crate) mod seeds;
 
-pub use compare::command;
-
 use std::process::ExitCode;
 
-use crate::failure::Failure;
+use splay_common::failure::Failure;
+
 use crate::report::options::Options;
 use args::SimArgs;
+pub use compare::command;
 
 /// Checks the options and the files that they name. Runs nothing.
 pub fn check(args: &SimArgs) -> Result<(), Failure> {

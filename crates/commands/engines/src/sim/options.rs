@@ -4,13 +4,14 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 
+use splay_common::failure::Failure;
 use splay_model::faults::Fault;
 use splay_model::quantity::duration_text;
 use splay_model::scenario::ScenarioConfig;
 use splay_model::script::Script;
 use splay_model::topology::{Link, Topology};
 use splay_protocol::submission::PlaceOrder;
-use splay_report::warnings::warn;
+use splay_reporters::warnings::warn;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;
 use splay_simulator::model::DelaySource;
@@ -20,7 +21,6 @@ use splay_simulator::{NetworkConfig, simulation};
 
 use super::args::{LuaStates, SimArgs, WorldArgs};
 use super::folders::InstanceFolders;
-use crate::failure::Failure;
 use crate::input::groups::{check_pins, divide};
 use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource, initial_instances};
 use crate::report::options::{Options, SANDBOX_MEMORY_BYTES, Simulated, check_only, sandbox};

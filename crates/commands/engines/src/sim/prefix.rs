@@ -13,6 +13,9 @@ use std::time::Duration;
 
 use rustix::process::{Pid, WaitOptions, getpid, getppid, setpgid, waitpid};
 use serde::{Deserialize, Serialize};
+use splay_common::failure::Failure;
+use splay_common::opened_files;
+use splay_common::pool::{end_with_parent, write_line};
 use splay_drivers::system::memory::own_memory;
 use splay_model::scenario::{FaultPlan, ScenarioReport};
 use splay_runtime::fork::descriptors::replace_descriptor;
@@ -28,9 +31,6 @@ use super::fork::{SingleThread, fork, leave, unshare_huge_pages};
 use super::options;
 use super::run::{STEPS_PER_CLOCK_READING, run};
 use super::run_reporter::{ReportQueue, RunReporter, append_to};
-use crate::failure::Failure;
-use crate::input::opened_files;
-use crate::pool::{end_with_parent, write_line};
 use crate::report::options::Options;
 
 /// A prefix with more lines and samples is not shared: they wait in memory for the forks.

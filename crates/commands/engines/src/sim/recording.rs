@@ -5,12 +5,12 @@ use std::io::{self, BufWriter, Read};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use splay_common::failure::Failure;
 use splay_model::seed::Seed;
 use splay_runtime::program::Program;
 use splay_simulator::recording::{Reader, Recorder};
 
 use super::release;
-use crate::failure::Failure;
 use crate::report::options::Options;
 
 #[derive(Debug, Clone, Deserialize)]

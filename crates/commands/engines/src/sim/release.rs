@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use splay_model::seed::Seeding;
-use splay_report::warnings::remark;
+use splay_reporters::warnings::remark;
 
 use super::args::SimArgs;
 

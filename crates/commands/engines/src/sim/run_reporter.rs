@@ -7,20 +7,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
+use splay_common::failure::Failure;
 use splay_model::quantity::duration_text;
 use splay_model::scenario::ScenarioReport;
 use splay_model::seed::Seed;
-use splay_report::counters::{Counters, Totals};
+use splay_report::EndReason;
 use splay_report::event::{Event, StopCause, rounded_seconds};
-use splay_report::results::{Results, WriteError};
-use splay_report::run_state::RunState;
-use splay_report::{EndReason, RunSink};
+use splay_reporters::RunSink;
+use splay_reporters::counters::{Counters, Totals};
+use splay_reporters::results::{Results, WriteError};
+use splay_reporters::run_state::RunState;
 use splay_runtime::host::Report;
 use splay_runtime::worker::WorkerLoad;
 use splay_simulator::simulation::Sample;
 use splay_simulator::{EPOCH, Simulation};
 
-use crate::failure::Failure;
 use crate::report::options::Options;
 use crate::report::source_errors::ProgramSources;
 

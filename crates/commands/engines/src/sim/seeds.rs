@@ -7,16 +7,18 @@ use std::process::ExitCode;
 use indicatif::ProgressBar;
 use serde::Serialize;
 use serde_json::Value;
+use splay_common::failure::{
+    Failure, STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status,
+};
+use splay_common::interrupt::Interrupt;
+use splay_common::pool::{cores, execute_all};
 use splay_report::checks::{CheckState, Checks};
-use splay_report::progress;
-use splay_report::results::{Results, read_json};
+use splay_reporters::progress;
+use splay_reporters::results::{Results, read_json};
 use splay_runtime::program::Program;
 
 use super::args::{Seeds, SimArgs};
 use super::compare::command;
-use crate::failure::{Failure, STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
-use crate::interrupt::Interrupt;
-use crate::pool::{cores, execute_all};
 use crate::report::options::Options;
 
 /// The result of a seed in seeds.json.

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
-use splay_engines::failure::{Failure, print_status};
-use splay_engines::input::program_files::{files_below, read_file};
-use splay_engines::report::options::shell_line;
-use splay_engines::shipped::path_in_apps;
+use splay_common::failure::{Failure, print_status};
+use splay_common::program_files::{files_below, read_file};
+use splay_common::shell::shell_line;
+use splay_common::shipped::path_in_apps;
 
 use crate::loaded::Loaded;
 use crate::program::files_of_earlier_run;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use splay_engines::input::program_files::{folder_of, module_files, own_layers};
+use splay_common::program_files::{folder_of, module_files, own_layers};
+use splay_common::shipped;
 use splay_engines::report::loaded_program::{program_hash, sha256};
-use splay_engines::shipped;
 use splay_runtime::requires::{defines_layer, required};
 
 use super::file_name;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use splay_chart::{Point, number};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 use super::points;
 use super::reach::{Expected, Reach};

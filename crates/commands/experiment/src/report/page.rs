@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use splay_chart::number;
-use splay_engines::failure::Failure;
-use splay_engines::report::options::shell_line;
-use splay_engines::shipped;
+use splay_common::failure::Failure;
+use splay_common::shell::shell_line;
+use splay_common::shipped;
 use splay_overlay_svg::svg::escape;
 
 use super::{Report, verdicts};

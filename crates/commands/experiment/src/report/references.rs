@@ -21,7 +21,7 @@
 use std::collections::BTreeSet;
 
 use splay_chart::{Chart, Line, Point, Source, Style, number};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_import::reference::ReferenceRow;
 
 use super::points::bar_of;

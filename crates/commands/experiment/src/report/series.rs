@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use splay_chart::{Chart, ChartAxis, Line, Panel, Source, Style, data_unit};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 use super::view::View;
 use super::{Report, references};

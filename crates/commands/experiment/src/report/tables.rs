@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use splay_chart::number;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 use super::Report;
 use super::headings::Heading;

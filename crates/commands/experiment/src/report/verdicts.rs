@@ -5,8 +5,8 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use splay_chart::number;
-use splay_engines::failure::Failure;
-use splay_engines::input::program_files::read_file;
+use splay_common::failure::Failure;
+use splay_common::program_files::read_file;
 use splay_overlay_svg::svg::escape;
 
 use super::Report;

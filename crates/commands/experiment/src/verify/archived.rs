@@ -5,8 +5,8 @@ use std::fs::{self, File};
 use std::path::{Component, Path, PathBuf};
 
 use flate2::read::{GzDecoder, MultiGzDecoder};
-use splay_engines::failure::Failure;
-use splay_engines::input::program_files::read_file;
+use splay_common::failure::Failure;
+use splay_common::program_files::read_file;
 use splay_engines::report::loaded_program::sha256;
 use splay_engines::sim::release;
 

@@ -1,7 +1,7 @@
 //! Checks that the plots and tables of an archive follow from its own rows and samples.
 
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
-use splay_engines::input::program_files::read_file;
+use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
+use splay_common::program_files::read_file;
 
 use super::archived::Archived;
 use super::{Cause, are_same};

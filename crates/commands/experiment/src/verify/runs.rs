@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use splay_report::results::read_json;
-use splay_report::traffic;
+use splay_reporters::results::read_json;
+use splay_reporters::traffic;
 
 use super::archived::Archived;
 use super::{Cause, are_same};

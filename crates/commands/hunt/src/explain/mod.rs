@@ -26,7 +26,7 @@ mod verdict;
 
 use std::sync::Arc;
 
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
 use splay_engines::report::options::Options;
 use splay_runtime::host::VERDICT;
 use splay_runtime::program::Program;

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_report::Difference;
 use splay_runtime::vm::inspection::data_flow::{Exposure, Trigger};
 use splay_simulator::Simulation;

@@ -7,8 +7,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_common::failure::Failure;
 use splay_drivers::driver::{Cause, Step};
-use splay_engines::failure::Failure;
 use splay_engines::report::options::Options;
 use splay_engines::sim::folders::InstanceFolders;
 use splay_engines::sim::options;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::sim::args::{SimArgs, WorldArgs};
 use splay_model::quantity::positive_duration;
 

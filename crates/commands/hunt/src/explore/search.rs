@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitOptions, set_parent_process_death_signal, waitpid};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::sim::fork::leave;
 use splay_runtime::fork::descriptors::Descriptor;
 use splay_runtime::fork::with_single_thread;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_model::groups::Groups;
 
 use super::generate::FaultGenerator;

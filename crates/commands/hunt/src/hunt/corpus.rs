@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::input::churn;
 use splay_model::script::Script;
 use splay_model::seed::Seeding;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use splay_model::faults::Fault;
 use splay_model::groups::Groups;
 use splay_model::script::{FaultRule, NodeSelector};
-use splay_report::instance_set::InstanceSet;
+use splay_reporters::instance_set::InstanceSet;
 
 use super::generate::listed_nodes;
 use super::kind::FaultKind;

@@ -31,20 +31,19 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
+use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
+use splay_common::interrupt::Interrupt;
 use splay_engines::input::scenario::{Scenario, ScenarioSource};
-use splay_engines::interrupt::Interrupt;
 use splay_engines::report::options::Options;
 use splay_engines::sim;
 use splay_model::quantity::duration_text;
 use splay_model::script::Script;
 use splay_model::seed::Seed;
-use splay_report::check_results::VerdictState;
 use splay_report::checks::Gap;
-use splay_report::progress;
-use splay_report::results::Results;
+use splay_reporters::check_results::VerdictState;
+use splay_reporters::progress;
+use splay_reporters::results::Results;
 use splay_runtime::program::Program;
-use splay_viewer::Words;
 
 use args::{DEFAULT_RUNS, HuntArgs};
 use corpus::Corpus;
@@ -117,7 +116,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
             path.display()
         )));
     }
-    Words::beside(&options.app)?;
+    splay_engines::report::options::viewer_words(&options.app)?;
     let results = Results::begin(&args.world.results.runs, &options.name)?;
     let interrupt = Interrupt::listen(|| {})?;
     let user_faults = own.is_some();

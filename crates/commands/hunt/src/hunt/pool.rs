@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
-use splay_engines::pool::ChildEvent;
+use splay_common::failure::Failure;
+use splay_common::pool::ChildEvent;
 use splay_engines::report::options::Options;
 use splay_engines::sim::args::SimArgs;
 use splay_machines::RemoteEvent;

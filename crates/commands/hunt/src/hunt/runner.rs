@@ -9,10 +9,10 @@ use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use splay_engines::failure::{Failure, STATUS_MACHINE};
+use splay_common::failure::{Failure, STATUS_MACHINE};
+use splay_common::pool::write_line;
 use splay_engines::input::scenario::Scenario;
 use splay_engines::input::topology::be_silent_about_topologies;
-use splay_engines::pool::write_line;
 use splay_engines::report::options::Options;
 use splay_engines::sim::folders::InstanceFolders;
 use splay_engines::sim::options;

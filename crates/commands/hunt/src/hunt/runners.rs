@@ -3,11 +3,11 @@
 use std::ffi::OsString;
 use std::process::Stdio;
 
-use splay_engines::failure::{Failure, print_status};
-use splay_engines::interrupt::Interrupt;
-use splay_engines::pool::{Pool, cores, own_command};
+use splay_common::failure::{Failure, print_status};
+use splay_common::interrupt::Interrupt;
+use splay_common::pool::{Pool, cores, own_command};
+use splay_common::temporary::TemporaryFolder;
 use splay_engines::report::options::Options;
-use splay_engines::temporary::TemporaryFolder;
 use splay_machines::{RemoteEvent, RemotePool};
 
 use super::args::HuntArgs;

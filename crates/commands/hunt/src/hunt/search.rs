@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use splay_engines::failure::Failure;
-use splay_report::check_results::VerdictState;
+use splay_common::failure::Failure;
 use splay_report::checks::{Check, CheckKind, CheckState, Checks, Gap};
+use splay_reporters::check_results::VerdictState;
 use splay_simulator::dissect::points::PointKind;
 
 use super::messages::RunOutcome;

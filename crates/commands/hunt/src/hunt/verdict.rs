@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use splay_model::quantity::duration_text;
-use splay_report::check_results::VerdictState;
+use splay_reporters::check_results::VerdictState;
 
 use super::generate::active_periods;
 use super::messages::RunOutcome;

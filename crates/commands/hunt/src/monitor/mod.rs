@@ -10,12 +10,12 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_model::churn::{ChurnEvent, NodeAction};
 use splay_model::faults::{CrashMode, Fault, NodeSet};
 use splay_model::scenario::{ScenarioChange, ScenarioReport};
-use splay_report::check_results::{CheckResults, VerdictState};
 use splay_report::checks::{Check, CheckKind, Gap};
+use splay_reporters::check_results::{CheckResults, VerdictState};
 use splay_runtime::host::{CheckReport, EndReason, InstanceMode, NO_FAILURE, Report};
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;

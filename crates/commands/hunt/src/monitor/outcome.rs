@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use splay_report::Difference;
-use splay_report::check_results::{Undecided, VerdictState};
 use splay_report::checks::{CheckKind, Checks};
+use splay_reporters::check_results::{Undecided, VerdictState};
 
 /// A violated check.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -8,9 +8,9 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
 use crossbeam_channel::Sender;
+use splay_common::opened_files::Stamp;
+use splay_common::program_files::files_below;
 use splay_drivers::mirror::{self, ABOUT_COMMAND, ABOUT_FILE};
-use splay_engines::input::opened_files::Stamp;
-use splay_engines::input::program_files::files_below;
 
 use super::Input;
 use crate::link::Outbox;

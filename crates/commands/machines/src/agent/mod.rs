@@ -16,8 +16,8 @@ use clap::Args;
 use crossbeam_channel::{Receiver, Sender};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
-use splay_engines::failure::Failure;
-use splay_engines::pool::cores;
+use splay_common::failure::Failure;
+use splay_common::pool::cores;
 
 use crate::detached;
 use crate::link::{Inbox, Outbox, write_message};

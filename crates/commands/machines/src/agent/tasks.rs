@@ -14,11 +14,11 @@ use rustix::io::retry_on_intr;
 use rustix::process::{
     Pid, Signal, WaitId, WaitIdOptions, kill_process, set_parent_process_death_signal, waitid,
 };
+use splay_common::failure::{STATUS_INTERRUPTED, STATUS_UNWRITTEN};
+use splay_common::opened_files;
+use splay_common::pool::CHILD_VARIABLE;
+use splay_common::program_files::files_below;
 use splay_drivers::mirror;
-use splay_engines::failure::{STATUS_INTERRUPTED, STATUS_UNWRITTEN};
-use splay_engines::input::opened_files;
-use splay_engines::input::program_files::files_below;
-use splay_engines::pool::CHILD_VARIABLE;
 
 use super::Input;
 use crate::link::Outbox;

@@ -9,7 +9,6 @@ use std::time::SystemTime;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use splay_engines::shipped;
 use splay_model::quantity::size_text;
 
 use crate::detached_plan::names::WORK;
@@ -31,9 +30,6 @@ pub fn pack_inputs(runs: &Path, stored: &[PathBuf], path: &Path) -> io::Result<(
     for path in paths {
         let added = archive.append_path_with_name(&path, Path::new(WORK).join(&path));
         added.map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
-    }
-    if let Some(folder) = shipped::checkout_folder() {
-        archive.append_dir_all(shipped::COPIED_FOLDER, folder)?;
     }
     archive.follow_symlinks(false);
     for folder in stored.iter().filter(|folder| folder.is_dir()) {

@@ -12,9 +12,9 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
-use splay_engines::failure::{Failure, print_status};
-use splay_engines::report::options::shell_line;
-use splay_engines::temporary::TemporaryFolder;
+use splay_common::failure::{Failure, print_status};
+use splay_common::shell::shell_line;
+use splay_common::temporary::TemporaryFolder;
 
 use super::archive;
 use crate::detached_plan::VARIABLE;

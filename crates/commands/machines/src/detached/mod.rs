@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use clap::Subcommand;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 use crate::detached_plan::{Plan, Reach, folder, names};
 use crate::providers::peers;

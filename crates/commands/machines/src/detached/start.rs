@@ -6,9 +6,9 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use splay_engines::failure::{Failure, print_status};
-use splay_engines::interrupt::Interrupt;
-use splay_engines::temporary::TemporaryFolder;
+use splay_common::failure::{Failure, print_status};
+use splay_common::interrupt::Interrupt;
+use splay_common::temporary::TemporaryFolder;
 use splay_model::quantity::{duration, duration_text};
 
 use super::archive;

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::RecvTimeoutError;
 use rustix::process::{Pid, Signal, kill_process};
-use splay_engines::failure::Failure;
-use splay_engines::report::options::shell_line;
+use splay_common::failure::Failure;
+use splay_common::shell::shell_line;
 
 use super::archive;
 use crate::detached_plan::names::{ALIVE, ERRORS, INPUTS, OUTPUT, PLAN, SPLAY, STATUS, STOP, WORK};

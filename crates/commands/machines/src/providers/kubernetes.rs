@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use serde_json::{Map, Value, json};
-use splay_engines::failure::{Failure, print_status};
-use splay_engines::temporary::TemporaryFolder;
+use splay_common::failure::{Failure, print_status};
+use splay_common::temporary::TemporaryFolder;
 
 use super::{Allocation, Host, Lease, detached, output_of};
 

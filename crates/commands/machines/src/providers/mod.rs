@@ -13,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Signal, set_parent_process_death_signal, setsid};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 use peers::Peer;
 

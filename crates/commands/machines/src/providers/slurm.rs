@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::RecvTimeoutError;
 use rustix::process::{Pid, Signal, kill_process};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 use super::{Allocation, Host, Lease, POLL_INTERVAL, detached, output_of, start_error};
 

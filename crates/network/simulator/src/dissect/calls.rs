@@ -1,8 +1,8 @@
 //! Recognises messages and remote calls of `rpc`, `urpc` and `rpcq` in payloads, and finds the call of each answer.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
+use rustc_hash::FxHashMap;
 use splay_runtime::codec::benc::{Items, Reader, Value};
 use splay_runtime::codec::llenc::{self, Parsed};
 
@@ -85,8 +85,8 @@ type CallKey = (u32, u32, Option<ConnectionId>, Vec<u8>);
 /// The recent calls of a run.
 #[derive(Debug, Default)]
 pub struct Calls {
-    recent: HashMap<CallKey, Call>,
-    older: HashMap<CallKey, Call>,
+    recent: FxHashMap<CallKey, Call>,
+    older: FxHashMap<CallKey, Call>,
     count: u32,
 }
 

@@ -51,7 +51,6 @@ impl DatagramQueues {
     }
 
     /// Number of datagrams that wait for their turn.
-    #[cfg(debug_assertions)]
     pub(super) fn waiting(&self) -> usize {
         // At the end of time no reservation is left, so only they fill a queue.
         let count = |queue: &LinkQueue<Datagram>| {
@@ -61,7 +60,6 @@ impl DatagramQueues {
     }
 
     /// Room in the table of queues, all of which a scan reads.
-    #[cfg(debug_assertions)]
     pub(super) fn capacity(&self) -> usize {
         self.queues.capacity()
     }
@@ -182,7 +180,6 @@ impl Network {
         let arrives = departs.saturating_add(delivery.delay);
         self.observe(hosts, Fate { arrives: Some(arrives), faulted }, None, &datagram.bytes);
         if let Some(copy) = delivery.copy {
-            #[cfg(debug_assertions)]
             self.ledger.count_copied();
             self.events.schedule(departs.saturating_add(copy), Event::Datagram(datagram.clone()));
         }

@@ -57,7 +57,6 @@ pub(super) struct HeldMessages {
 }
 
 impl HeldMessages {
-    #[cfg(debug_assertions)]
     pub(super) fn events(&self) -> impl Iterator<Item = &Event> {
         self.waiting.iter().map(|message| &message.event)
     }
@@ -81,7 +80,7 @@ impl Network {
     /// Messages between nodes wait for [`Network::release`] from now on. The network must have no model. Its
     /// connections are ideal ones, in which a write is a message.
     pub fn hold_messages(&mut self) {
-        debug_assert!(self.model.is_none(), "a model decides about the time of arrival itself");
+        assert!(self.model.is_none(), "a model decides about the time of arrival itself");
         (self.held, self.tcp) = (Some(Box::default()), TcpModel::Ideal);
     }
 
@@ -115,7 +114,6 @@ impl Network {
             if let Event::Datagram(datagram) = &event
                 && held.has_copy(from, to, &datagram.bytes)
             {
-                #[cfg(debug_assertions)]
                 self.ledger.count_replaced();
                 return;
             }

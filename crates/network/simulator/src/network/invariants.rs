@@ -1,5 +1,5 @@
-//! The invariants that the network relies on. Test builds check them, so every simulation in a test or a hunt
-//! exercises them. Release builds don't contain this module.
+//! The invariants that the network relies on. They are checked when `SPLAY_INVARIANTS=1` is set, so every
+//! simulation in a test exercises them.
 //!
 //! The clock is checked at each event. The other invariants need a scan of the whole network, which happens
 //! after 1, 2, 4 ... steps until the interval reaches a multiple of the network's size, and when the network is
@@ -11,6 +11,7 @@ mod random;
 pub(super) mod tests;
 
 use splay_drivers::driver::SocketId;
+use splay_model::invariants::are_checked;
 
 use super::ideal::Flow;
 use super::socket::{OVERHEAD_BYTES, Socket, SocketRef, SocketState, Stream};
@@ -64,7 +65,7 @@ impl Ledger {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        if !std::thread::panicking() {
+        if are_checked() && !std::thread::panicking() {
             self.scan();
         }
     }

@@ -29,7 +29,6 @@ impl Network {
 
     #[inline(never)]
     pub(super) fn send_to_many(&mut self, datagram: Datagram) {
-        #[cfg(debug_assertions)]
         self.ledger.count_replaced();
         let Some(options) = self.live_socket(datagram.sender).map(|socket| &socket.options) else { return };
         let (own, to) = (self.hosts.host_of(datagram.owner), datagram.ends.to());
@@ -43,7 +42,6 @@ impl Network {
             }
             let copy = Datagram { at: Some(host), mark: None, ..datagram.clone() };
             if self.members(host, to).next().is_some() {
-                #[cfg(debug_assertions)]
                 self.ledger.count_copied();
                 self.send_datagram(copy);
                 continue;
@@ -51,7 +49,6 @@ impl Network {
             // A socket may join before the copy arrives. Until then the copy takes no bandwidth and counts for nothing.
             let (here, there) = self.datagram_ends(&copy);
             if let Some(delivery) = self.delivery(here, there, &copy.bytes) {
-                #[cfg(debug_assertions)]
                 self.ledger.count_copied();
                 self.events.schedule(self.now.saturating_add(delivery.delay), Event::Datagram(copy));
             }
@@ -61,10 +58,8 @@ impl Network {
     #[inline(never)]
     pub(super) fn deliver_to_members(&mut self, host: HostId, datagram: &Datagram) {
         let members: Vec<SocketId> = self.members(host, datagram.ends.to()).collect();
-        #[cfg(debug_assertions)]
         self.ledger.count_replaced();
         for id in members {
-            #[cfg(debug_assertions)]
             self.ledger.count_copied();
             let from = datagram.ends.from();
             self.deliver(id, ReceivedDatagram { from, mark: None, bytes: datagram.bytes.clone() });

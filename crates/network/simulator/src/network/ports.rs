@@ -257,7 +257,6 @@ impl Ports {
 }
 
 /// What the invariants read.
-#[cfg(debug_assertions)]
 impl Ports {
     pub(super) fn bindings(&self) -> impl Iterator<Item = (Side, (IpAddr, u16), &Binding)> {
         self.bindings.iter().enumerate().flat_map(|(host, claims)| {

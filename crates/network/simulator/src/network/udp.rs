@@ -130,7 +130,6 @@ impl Network {
         let is_copy = self.is_copying;
         self.depart(owner, move |network| {
             network.note(EntryKind::Datagram, owner, b"", &datagram.ends, &datagram.bytes);
-            #[cfg(debug_assertions)]
             network.ledger.count_sent();
             if is_copy {
                 network.counters.messages -= 1;
@@ -220,7 +219,6 @@ impl Network {
             self.counters.drops += 1;
             return;
         }
-        #[cfg(debug_assertions)]
         self.ledger.count_delivered();
         if socket.watch.is_some() && socket.report.add(true, false) {
             self.reports.push(SocketRef { id, generation: socket.generation });

@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
+use splay_common::failure::Failure;
 use splay_protocol::api::JobCounters;
-use splay_report::counters;
-
-use splay_engines::failure::Failure;
+use splay_reporters::counters;
 
 /// Writes the counters of a job whose last instance has ended after `duration` seconds. The
 /// controller cannot count lost datagrams.

@@ -8,8 +8,8 @@ use splay_protocol::api::{CHURN_NOT_KEPT, JobEvent, JobEventKind, JobState, TIME
 use splay_protocol::job_reports::{JobReport, ReportKind, SentRow};
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 use splay_report::event::{Event, EventKind, StopCause};
-use splay_report::run_state::{JobOutcome, first_line};
 use splay_report::{EndReason, MessageCounts, OutputStream, ResourceUsage, Sample, SentTraffic};
+use splay_reporters::run_state::{JobOutcome, first_line};
 
 use super::untyped;
 use crate::testbed::checks::check_report;

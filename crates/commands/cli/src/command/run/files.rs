@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use splay_engines::input::program_files::{folder_of, module_files};
+use splay_common::program_files::{folder_of, module_files};
 use splay_machines::detached::is_left_behind;
 use splay_protocol::api::Submit;
 use splay_protocol::job_reports::ReportKind;

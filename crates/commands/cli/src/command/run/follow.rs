@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
+use splay_common::interrupt::Interrupt;
+use splay_common::program_files::module_files;
 use splay_drivers::lua_files;
-use splay_engines::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
 use splay_engines::input::churn::ExpandedChurn;
-use splay_engines::input::program_files::module_files;
 use splay_engines::input::run_args::{OutputArgs, ResultsArgs};
-use splay_engines::interrupt::Interrupt;
 use splay_engines::report::draw::draw;
 use splay_engines::report::options::Options;
 use splay_engines::report::run_folder::RunFolder;
@@ -17,12 +17,12 @@ use splay_engines::run::place_instances;
 use splay_import::churn::expand_schedule;
 use splay_protocol::api::{Job, JobState, Kill, LogLine, Submit, Submitted};
 use splay_protocol::job_reports::{JobReport, ReportKind};
-use splay_report::RunSink;
 use splay_report::event::{Event, EventKind, StopCause};
-use splay_report::results::Results;
-use splay_report::run_state::JobOutcome;
-use splay_report::summary::instances;
-use splay_report::warnings::{note, remark, warn};
+use splay_reporters::RunSink;
+use splay_reporters::results::Results;
+use splay_reporters::run_state::JobOutcome;
+use splay_reporters::summary::instances;
+use splay_reporters::warnings::{note, remark, warn};
 
 use super::events::Translator;
 use super::files::FileUses;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
-use splay_engines::input::program_files::read_program;
+use splay_common::failure::Failure;
+use splay_common::program_files::read_program;
 use splay_engines::input::scenario::Scenario;
 use splay_engines::report::options::Options;
 use splay_engines::run::{self, args::Jit, args::RunArgs};
@@ -13,7 +13,7 @@ use splay_model::churn::{ChurnSchedule, NodeAction};
 use splay_model::quantity::{duration_text, size_text};
 use splay_protocol::api::Submit;
 use splay_protocol::submission::Submission;
-use splay_report::warnings::note;
+use splay_reporters::warnings::note;
 use splay_runtime::program::Program;
 
 use super::RunCommand;

@@ -12,12 +12,12 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
-use splay_engines::failure::Failure;
-use splay_engines::interrupt::Interrupt;
+use splay_common::failure::Failure;
+use splay_common::interrupt::Interrupt;
 use splay_engines::run::{self, args::RunArgs};
 use splay_machines::detached::{DetachArgs, Detached};
 use splay_machines::{MachineArgs, NetworkArgs, Servers, Target};
-use splay_report::warnings::{note, warn};
+use splay_reporters::warnings::{note, warn};
 
 use crate::testbed::up::{Seats, Testbed, TestbedPlan};
 pub use follow::JobRun;

@@ -2,14 +2,14 @@
 
 use std::io::Write;
 
-use super::counters;
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_engines::report::options::Options;
 use splay_overlay_svg::Overlay;
 use splay_protocol::api::{Instance, Job, JobCounters};
-use splay_report::results::Results;
-use splay_report::views::VIEW_FILE;
+use splay_reporters::results::Results;
+use splay_reporters::views::VIEW_FILE;
 
+use super::counters;
 use crate::command::results::download;
 use crate::testbed::client::Client;
 use crate::testbed::fetch_results;

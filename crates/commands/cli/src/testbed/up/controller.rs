@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use splay_common::failure::Failure;
 use splay_drivers::system::addresses;
-use splay_engines::failure::Failure;
 use splay_machines::installed_program;
 use splay_protocol::api::{LoggedIn, Login};
 

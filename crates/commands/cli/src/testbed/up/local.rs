@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_machines::installed_program;
 
 use super::plan::LocalSplayds;

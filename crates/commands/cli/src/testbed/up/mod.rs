@@ -9,7 +9,7 @@ mod remote;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use splay_engines::failure::{Failure, print_status};
+use splay_common::failure::{Failure, print_status};
 use splay_experiment::TemporaryTestbed;
 use splay_machines::{RemoteSplayds, Servers, TestbedMachines, installed_program};
 use splay_protocol::api::{CreatedJoinToken, NewJoinToken, Splayd, SplaydState};
@@ -156,7 +156,7 @@ impl Testbed {
     /// Restarts processes that ended by themselves, and names lost machines.
     pub fn restart_ended(&mut self) -> Result<(), Failure> {
         while let Err(loss) = self.require_all_machines() {
-            splay_report::warnings::warn(&loss.to_string());
+            splay_reporters::warnings::warn(&loss.to_string());
         }
         self.splayds.retain_mut(|splayd| {
             let is_refused = splayd.exit_status().and_then(|status| status.code()) == Some(STATUS_REFUSED);

@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_machines::{NetworkArgs, Target};
 
 /// As many as fit into the smallest block of ports that a testbed takes.

@@ -9,7 +9,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 
 /// A process that ends sooner after its start may do so every time.
 const MIN_UPTIME: Duration = Duration::from_secs(2);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use splay_machines::TestbedMachine;
 use splay_protocol::join::JoinToken;
 use splay_protocol::submission::HOST_LABEL;
-use splay_report::warnings::warn;
+use splay_reporters::warnings::warn;
 
 /// A limit that no instance reaches.
 pub const UNLIMITED_BYTES: u64 = 1 << 50;

@@ -5,14 +5,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
+use splay_common::failure::Failure;
 use splay_import::text;
 use splay_model::churn::{ChurnTrace, ExpandOptions, expand_for_job, order_rules};
 use splay_model::groups::Group;
 use splay_model::quantity::duration;
 use splay_model::script::{Script, SourceError, is_script_text};
-use splay_report::warnings;
+use splay_reporters::warnings;
 
-use crate::failure::Failure;
 use crate::input::run_args::SeedingArgs;
 
 /// Settings for the expansion of a script. A trace needs none.

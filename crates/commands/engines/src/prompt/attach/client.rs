@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender};
+use splay_common::failure::Failure;
 use splay_runtime::host::{Completion, EvaluationOutcome, InstanceNumber, OutputStream};
 
 use super::socket;
 use super::wire::{self, PromptRequest, RunMessage, VERSION};
-use crate::failure::Failure;
 use crate::prompt::{EVENT_QUEUE_LENGTH, Session, SessionEvent};
 
 /// A user who pressed Tab waits at most this long.

@@ -9,7 +9,7 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
-use crate::failure::Failure;
+use splay_common::failure::Failure;
 
 const SOCKET: &str = "attach.sock";
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_model::faults::{Fault, LinkSet};
 use splay_model::script::{FaultRule, NodeSelector, RuleTime, Script};
 

@@ -22,7 +22,7 @@ mod rules;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_model::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, Script};
 use splay_model::seed::Purpose;
 use splay_runtime::host::{CheckKind, NO_FAILURE, VERDICT};

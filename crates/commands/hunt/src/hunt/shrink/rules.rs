@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use splay_engines::failure::Failure;
+use splay_common::failure::Failure;
 use splay_model::script::{FaultRule, RuleTime, Script};
 use splay_model::seed::{Purpose, SplitMix64};
 

@@ -4,12 +4,14 @@
 use std::sync::OnceLock;
 
 use crate::BUILTINS;
+use crate::requires::defines_layer;
 use crate::vm::NativeModule;
 
 // SAFETY: `splay-lualib` defines them with these types. If the linker misses them, a program lacks `use splay_lualib as _;`.
 unsafe extern "Rust" {
     safe static SPLAY_LUALIB_SOURCES: &'static [Source];
     safe static SPLAY_LUALIB_ANNOTATIONS: &'static [Source];
+    safe static SPLAY_LUALIB_APPLICATIONS: &'static [Source];
 }
 
 /// Name and text of an embedded Lua file.
@@ -172,6 +174,23 @@ pub fn annotations(name: &str) -> &'static str {
     let (_, text) =
         SPLAY_LUALIB_ANNOTATIONS.iter().find(|file| file.0 == name).expect("a file of lualib/meta");
     str::from_utf8(text).expect("annotations are UTF-8")
+}
+
+/// The files of apps/, by their paths in that folder.
+pub fn bundled_files() -> &'static [Source] {
+    SPLAY_LUALIB_APPLICATIONS
+}
+
+/// The text of a module that `require` finds without a copy: a protocol, or a Lua file in a folder. Other applications are
+/// programs, which would never return.
+pub fn bundled_module(name: &str) -> Option<&'static [u8]> {
+    let path = format!("{}.lua", name.replace('.', "/"));
+    bundled_file(&path).filter(|source| path.contains('/') || defines_layer(source, name))
+}
+
+/// The content of a file, by its path in apps/.
+pub fn bundled_file(path: &str) -> Option<&'static [u8]> {
+    bundled_files().iter().find(|(file, _)| *file == path).map(|(_, content)| *content)
 }
 
 /// Every Lua file that is no library of its own.

@@ -25,7 +25,7 @@ impl Coroutine {
 
     #[inline]
     pub fn stack(&self) -> Stack<'_> {
-        debug_assert!(*self != Coroutine::NONE);
+        assert!(*self != Coroutine::NONE);
         // SAFETY: the registry keeps it alive until it is released.
         unsafe { Stack::from_raw(self.state) }
     }

@@ -304,8 +304,10 @@ impl Ctx {
         if self.maybe_runnable.get() {
             return None;
         }
-        debug_assert!(!self.exiting.get() && self.after_pass().is_none(), "it has not been stirred");
-        debug_assert!(!self.is_ready() && self.is_alive(), "it has not been stirred");
+        if splay_model::invariants::are_checked() {
+            assert!(!self.exiting.get() && self.after_pass().is_none(), "it has not been stirred");
+            assert!(!self.is_ready() && self.is_alive(), "it has not been stirred");
+        }
         self.next_wake()
             .filter(|next| !matches!(next, NextRun::At(deadline) if *deadline <= self.clock.get()))
     }

@@ -1,7 +1,6 @@
 //! Connections of the Linux model ([`splay_tcp_model::tcp`]) in the simulated network: their table, their events,
 //! and their effects on sockets and ports. A connection outlives its sockets until both ends are done.
 
-#[cfg(debug_assertions)]
 mod invariants;
 mod route;
 
@@ -50,7 +49,6 @@ struct Attachment {
     path: KnownPath,
     writes: ObservedWrites,
     /// Bytes that its program has read.
-    #[cfg(debug_assertions)]
     read_bytes: u64,
 }
 
@@ -182,10 +180,7 @@ impl Network {
     ) {
         let was_behind = self.catch_up(end);
         let entry = self.connections.entry(end);
-        #[cfg(debug_assertions)]
-        {
-            entry.attached.ends[end.side as usize].read_bytes += count as u64;
-        }
+        entry.attached.ends[end.side as usize].read_bytes += count as u64;
         if entry.connection.read(self.now, end.side, count, take) || was_behind {
             self.run_connection(end.number);
         }

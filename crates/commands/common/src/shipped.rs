@@ -1,0 +1,344 @@
+//! The applications that come with the command. [`program`] resolves the program argument of every command: a
+//! file, or the name of one of these.
+
+mod contents;
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use clap::builder::{PathBufValueParser, TypedValueParser};
+use splay_model::similarity::most_similar;
+use splay_runtime::registry::bundled_files;
+pub use splay_runtime::registry::{bundled_file as file, bundled_module as module};
+use splay_runtime::requires::required;
+
+use contents::{APPLICATIONS, FIGURE_FILES, digest};
+
+/// An application that comes with the command.
+#[derive(Debug)]
+pub struct Application {
+    /// The file name without its extension.
+    pub name: &'static str,
+    pub source: &'static str,
+}
+
+/// A file in the folder of an application: an experiment that repeats a figure of its paper, or something that it reads.
+#[derive(Debug)]
+pub struct FigureFile {
+    /// Path in the folder of all applications, such as `chord/path-length.toml`.
+    pub name: &'static str,
+    pub content: &'static [u8],
+}
+
+/// Returns all applications, sorted by name.
+pub fn all() -> &'static [Application] {
+    &APPLICATIONS
+}
+
+/// Finds an application by its name.
+pub fn find(name: &str) -> Option<&'static Application> {
+    APPLICATIONS.binary_search_by_key(&name, |application| application.name).ok().map(|at| &APPLICATIONS[at])
+}
+
+/// Returns names of applications that are similar to an unknown name.
+pub fn similar_names(name: &str) -> Vec<&'static str> {
+    let names = || APPLICATIONS.iter().map(|application| application.name);
+    let parts = |part: &&str| name.len() > 2 && (part.contains(name) || name.contains(*part));
+    let mut found: Vec<&str> = most_similar(name, names()).into_iter().chain(names().filter(parts)).collect();
+    found.sort_unstable();
+    found.dedup();
+    found
+}
+
+/// Returns advice for the error message about a missing program file.
+pub fn advice(path: &Path) -> String {
+    let name = path.file_stem().unwrap_or_default().to_string_lossy();
+    // The documents name applications by their files in the checkout.
+    if path.strip_prefix("apps").unwrap_or(path).components().count() != 1
+        || path.with_extension("lua").is_file()
+    {
+        return String::new();
+    }
+    match (path.extension().is_some(), find(&name)) {
+        (true, Some(_)) => format!("; `{name}`, without .lua, is the application that comes with splay"),
+        (true, None) => String::new(),
+        (false, _) => match &similar_names(&name)[..] {
+            [] => "; no application has this name either (`splay apps` lists them)".to_owned(),
+            near => {
+                format!("; did you mean the application {}? (`splay apps` lists them)", near.join(" or "))
+            }
+        },
+    }
+}
+
+impl Application {
+    /// The comment at the beginning of the file, as paragraphs.
+    fn paragraphs(&self) -> impl Iterator<Item = String> {
+        let comment = self.source.lines().map_while(|line| line.strip_prefix("--"));
+        let text = comment.map(str::trim).collect::<Vec<_>>().join("\n");
+        text.split("\n\n").map(|paragraph| paragraph.replace('\n', " ")).collect::<Vec<_>>().into_iter()
+    }
+
+    /// The first sentence of the header.
+    pub fn summary(&self) -> String {
+        self.paragraphs().next().unwrap_or_default()
+    }
+
+    /// The paper that it implements: authors, title, place and year.
+    pub fn paper(&self) -> Option<String> {
+        let text = self.paragraphs().nth(1)?;
+        let title = text.find('"')?;
+        let after = title + 1 + text[title + 1..].find('"')?;
+        let year =
+            text.as_bytes()[after..].windows(4).position(|four| four.iter().all(u8::is_ascii_digit))?;
+        Some(text[..after + year + 4].to_owned())
+    }
+
+    /// The lines of a field such as `Parameters`, from its header or from that of its demonstration.
+    pub fn field(&self, name: &str) -> Vec<&'static str> {
+        let demo = file(&format!("{}/demo.lua", self.name)).and_then(|demo| str::from_utf8(demo).ok());
+        let header = |source: &'static str| source.lines().map_while(|line| line.strip_prefix("--"));
+        let start = format!(" {name}: ");
+        let mut lines = [self.source]
+            .into_iter()
+            .chain(demo)
+            .flat_map(header)
+            .skip_while(|line| !line.starts_with(&start));
+        let Some(first) = lines.next() else { return Vec::new() };
+        let indent = start.len();
+        // The next field begins at the margin.
+        let rest = lines.take_while(|line| line.get(..indent).is_some_and(|margin| margin.trim().is_empty()));
+        std::iter::once(first).chain(rest).map(|line| line.get(indent..).unwrap_or_default()).collect()
+    }
+
+    /// The files of its figures.
+    pub fn files(&self) -> impl Iterator<Item = &'static FigureFile> {
+        let is_own =
+            |file: &&FigureFile| file.name.split_once('/').is_some_and(|(folder, _)| folder == self.name);
+        FIGURE_FILES.iter().filter(is_own)
+    }
+
+    /// The files that it requires from the folder of another application.
+    pub fn borrowed_files(&self) -> impl Iterator<Item = &'static FigureFile> {
+        let own_folder = format!("{}/", self.name);
+        let modules = required(self.source.as_bytes()).names;
+        let paths: Vec<String> =
+            modules.iter().map(|module| format!("{}.lua", module.replace('.', "/"))).collect();
+        let is_required = move |name: &str| paths.iter().any(|path| path == name);
+        FIGURE_FILES.iter().filter(move |file| is_required(file.name) && !file.name.starts_with(&own_folder))
+    }
+
+    /// The experiments among its files: the name of each, and the first paragraph of its comment.
+    pub fn figures(&self) -> impl Iterator<Item = (&'static str, String)> {
+        self.files().filter_map(|file| {
+            let name = file.name.strip_suffix(".toml")?;
+            let text = std::str::from_utf8(file.content).ok()?;
+            let comment = text.lines().map_while(|line| line.strip_prefix('#').map(str::trim));
+            Some((name, comment.take_while(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")))
+        })
+    }
+
+    /// The applications that it requires as modules, and those that they require.
+    pub fn modules(&self) -> Vec<&'static Application> {
+        let mut found: Vec<&Application> = Vec::new();
+        let mut sources = vec![self.source];
+        while let Some(source) = sources.pop() {
+            for module in required(source.as_bytes()).names.iter().filter_map(|name| find(name)) {
+                if !found.iter().any(|known| known.name == module.name) {
+                    found.push(module);
+                    sources.push(module.source);
+                }
+            }
+        }
+        found
+    }
+}
+
+/// Returns the path of an experiment that comes with an application, such as `chord/path-length`. `None`: there is no such.
+pub fn figure(name: &Path) -> Result<Option<PathBuf>, String> {
+    let wanted = name.with_extension("toml");
+    let found = FIGURE_FILES.iter().find(|file| Path::new(file.name) == wanted);
+    found.map(|file| Ok(folder()?.join(file.name))).transpose()
+}
+
+/// Returns advice for the error message about a missing experiment.
+pub fn advice_about_figure(name: &Path) -> String {
+    let all = || FIGURE_FILES.iter().filter_map(|file| file.name.strip_suffix(".toml"));
+    let name = name.with_extension("").to_string_lossy().into_owned();
+    let own: Vec<&str> = all().filter(|figure| figure.split('/').next() == name.split('/').next()).collect();
+    match (most_similar(&name, all()), own.is_empty()) {
+        (Some(near), _) => format!("; did you mean {near}?"),
+        (None, false) => format!("; there is {}", own.join(", ")),
+        (None, true) => String::new(),
+    }
+}
+
+/// Parses a program argument. A file of that name comes before an application that is shipped.
+pub fn program() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().try_map(resolve)
+}
+
+/// Returns the path of a program argument, see [`program`].
+pub fn resolve(path: PathBuf) -> Result<PathBuf, String> {
+    // A folder is no program, and the figures of an application are in a folder of its name.
+    let application = path.to_str().and_then(find).filter(|_| !path.exists() || path.is_dir());
+    let Some(application) = application else { return Ok(path) };
+    Ok(folder()?.join(application.name).with_extension("lua"))
+}
+
+/// The argument that selects a program: its path, or the name of a shipped application.
+pub fn argument_of(path: &Path) -> String {
+    let name = shipped_name(path).map(str::to_owned);
+    name.unwrap_or_else(|| path.display().to_string())
+}
+
+/// Describes a program for reports.
+pub fn describe(path: &Path) -> String {
+    match shipped_name(path) {
+        Some(name) => format!("{name}, shipped with splay {}", env!("CARGO_PKG_VERSION")),
+        None => path.display().to_string(),
+    }
+}
+
+/// Removes the folder of the shipped applications from a text that others will read.
+pub fn without_folder(text: String) -> String {
+    match FOLDER.get() {
+        Some(Ok(folder)) => text.replace(&format!("{}/", folder.display()), ""),
+        _ => text,
+    }
+}
+
+/// The path in apps/ of a file that [`resolve`] or [`figure`] has made available. `None` for any other file.
+pub fn path_in_apps(path: &Path) -> Option<&str> {
+    path.strip_prefix(FOLDER.get()?.as_ref().ok()?).ok()?.to_str()
+}
+
+fn shipped_name(path: &Path) -> Option<&'static str> {
+    let name = path_in_apps(path)?.strip_suffix(".lua")?;
+    find(name).map(|application| application.name)
+}
+
+/// Folder with the applications as files: errors refer to their lines, and they require each other.
+static FOLDER: OnceLock<Result<PathBuf, String>> = OnceLock::new();
+
+fn folder() -> Result<&'static Path, String> {
+    let found = FOLDER.get_or_init(|| {
+        let caches = cache(std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from), std::env::home_dir());
+        let user = rustix::process::getuid().as_raw();
+        let temporary = std::env::temp_dir().join(format!("splay-{user}"));
+        let mut last = String::new();
+        for parent in caches.into_iter().chain([temporary]) {
+            let folder = parent.join(format!("applications-{:016x}", digest(bundled_files())));
+            match store(&folder) {
+                Ok(()) => return Ok(folder),
+                Err(error) => last = format!("cannot write {}: {error}", folder.display()),
+            }
+        }
+        Err(last)
+    });
+    found.as_deref().map_err(Clone::clone)
+}
+
+/// The cache folder of the command by the XDG rules.
+fn cache(xdg: Option<PathBuf>, home: Option<PathBuf>) -> Option<PathBuf> {
+    let absolute = |path: &PathBuf| path.is_absolute();
+    let folder = xdg.filter(absolute).or_else(|| Some(home.filter(absolute)?.join(".cache")))?;
+    Some(folder.join("splay"))
+}
+
+/// Writes the applications that are missing or changed.
+fn store(folder: &Path) -> io::Result<()> {
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+    // Another user's folder could change under a program.
+    if fs::metadata(folder)?.uid() != rustix::process::getuid().as_raw() {
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, "the folder is another user's"));
+    }
+    for &(name, content) in bundled_files() {
+        let path = folder.join(name);
+        if fs::read(&path).is_ok_and(|bytes| bytes == content) {
+            continue;
+        }
+        if let Some(parent) = path.parent() {
+            fs::create_dir_all(parent)?;
+        }
+        // A complete file replaces the old one, because other commands may read it.
+        let aside = folder.join(format!(".{}-{}", name.replace('/', "-"), std::process::id()));
+        fs::write(&aside, content)?;
+        fs::rename(&aside, &path)?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_has_a_summary_and_most_a_paper() {
+        for application in all() {
+            let summary = application.summary();
+            assert!(summary.len() > 20 && summary.ends_with('.'), "{}: {summary}", application.name);
+        }
+        let chord = find("chord").expect("shipped");
+        assert!(chord.summary().starts_with("Chord, a ring of nodes "), "{}", chord.summary());
+        let paper = chord.paper().expect("a paper");
+        assert!(
+            paper.starts_with("I. Stoica et al., \"Chord: ") && paper.ends_with(" 11(1), 2003"),
+            "{paper}"
+        );
+        let parameters = chord.field("Parameters");
+        assert!(parameters.iter().any(|line| line.starts_with("timeout=")), "{parameters:?}");
+        assert!(!parameters.iter().any(|line| line.contains("Prints")), "{parameters:?}");
+        let papers = all().iter().filter(|application| application.paper().is_some()).count();
+        assert!(papers >= 18, "{papers}");
+    }
+
+    #[test]
+    fn modules_come_with_those_that_require_them() {
+        let names = |name| {
+            let mut names: Vec<&str> =
+                find(name).expect("shipped").modules().iter().map(|m| m.name).collect();
+            names.sort_unstable();
+            names
+        };
+        assert_eq!(names("splitstream"), ["pastry", "scribe"]);
+        assert_eq!(names("chord"), [""; 0]);
+    }
+
+    #[test]
+    fn names_that_are_meant() {
+        assert_eq!(similar_names("chrod"), ["chord"]);
+        assert_eq!(similar_names("stream"), ["splitstream"]);
+        assert_eq!(similar_names("quux"), [""; 0]);
+    }
+
+    #[test]
+    fn stored_files_are_those_that_are_shipped() {
+        let place = tempfile::tempdir().unwrap();
+        let folder = place.path().join("deep/er");
+        store(&folder).unwrap();
+        fs::write(folder.join("chord.lua"), "changed").unwrap();
+        store(&folder).unwrap();
+        assert_eq!(fs::read_to_string(folder.join("chord.lua")).unwrap(), find("chord").unwrap().source);
+        let folders = all().iter().filter(|application| application.files().next().is_some()).count();
+        assert_eq!(
+            fs::read_dir(&folder).unwrap().count(),
+            all().len() + folders + 2,
+            "with bench/ and traffic/"
+        );
+        for file in FIGURE_FILES.iter() {
+            assert_eq!(fs::read(folder.join(file.name)).unwrap(), file.content, "{}", file.name);
+        }
+    }
+
+    #[test]
+    fn the_cache_follows_the_rules() {
+        let path = |text: &str| Some(PathBuf::from(text));
+        assert_eq!(cache(path("/x"), path("/srv/a")), path("/x/splay"));
+        assert_eq!(cache(path("relative"), path("/srv/a")), path("/srv/a/.cache/splay"));
+        assert_eq!(cache(None, None), None);
+    }
+}

@@ -1,0 +1,345 @@
+//! Collects the reports of `splay.check` in one run: violations as they occur, and at the end the state of every check.
+//! Pure: reports in, violations and states out.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use splay_history::{Budget, Model};
+use splay_report::checks::{Check, CheckKind, CheckStage, Checks, Gap};
+use splay_report::event::seconds;
+use splay_report::{CheckReport, InstanceNumber, VERDICT};
+
+pub use crate::histories::Undecided;
+use crate::histories::{self, HistoryEvent, HistoryResult};
+use crate::machines::MachineClock;
+
+/// Time for the check of a history, if no option says otherwise.
+pub const DEFAULT_CHECK_TIME: Duration = Duration::from_secs(1);
+
+/// A search takes this number of steps in a second, or more. Steps are counted instead of time, so that a run has the same
+/// result on every machine.
+const STEPS_PER_SECOND: f64 = 5e6;
+
+/// A violated check.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Violation {
+    /// Time since the start of the run.
+    #[serde(serialize_with = "seconds")]
+    pub at: Duration,
+    /// The instance that found it; `None`: found at the end, from the data of all.
+    pub instance: Option<InstanceNumber>,
+    /// Name of the check.
+    pub name: String,
+    /// Why it was violated.
+    pub message: String,
+    /// The instances that it concerns; empty: all.
+    #[serde(skip)]
+    pub concerned: Vec<InstanceNumber>,
+    /// The ends of the operations that contradict each other, each with its instance and its text.
+    #[serde(skip)]
+    pub operations: Vec<(InstanceNumber, Duration, String)>,
+}
+
+impl Violation {
+    /// A violation that only the complete run shows.
+    fn at_end(at: Duration, name: &str, message: String) -> Violation {
+        let name = name.to_owned();
+        Violation { at, instance: None, name, message, concerned: Vec::new(), operations: Vec::new() }
+    }
+}
+
+/// The verdict of `proof.judge`, for a run with `--judge-after`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum VerdictState {
+    /// No instance has called the judge.
+    #[default]
+    Absent,
+    /// An instance has called it, and its verdict counts after this time.
+    Awaited(Duration),
+    Given,
+}
+
+#[derive(Debug, Default)]
+pub struct CheckResults {
+    violations: Vec<Violation>,
+    stages: BTreeMap<(String, CheckKind), CheckStage>,
+    /// Names of the checks that missed a deadline because of a fault.
+    excused: BTreeSet<String>,
+    /// By name: why a check says less than it seems to, even if it holds.
+    caveats: BTreeMap<String, Gap>,
+    verdict: VerdictState,
+    /// The line of the first verdict that wasn't correct.
+    wrong_verdict: Option<String>,
+    /// A run without a verdict is a violation.
+    pub needs_verdict: bool,
+    /// The run is one of a search, so another run may reach the states of `check.reachable`.
+    pub is_one_of_many: bool,
+    /// On a testbed, the clocks by which the operations of histories were timed.
+    clocks: Vec<MachineClock>,
+    histories: BTreeMap<String, (Model, Vec<HistoryEvent>)>,
+    /// The histories that were judged without a violation, each with its gap.
+    judged: BTreeMap<String, Option<Gap>>,
+    undecided: Vec<Undecided>,
+    is_concluded: bool,
+}
+
+impl CheckResults {
+    /// Adds the report of an instance.
+    pub fn apply(&mut self, at: Duration, instance: InstanceNumber, check: &CheckReport) {
+        match check.clone() {
+            CheckReport::Violated { name, message, kind, .. } => {
+                let is_of_all = kind.reads_exposed_states() || kind == CheckKind::Verdict;
+                let concerned = if is_of_all { Vec::new() } else { vec![instance] };
+                let (instance, operations) = (Some(instance), Vec::new());
+                self.violations.push(Violation { at, instance, name, message, concerned, operations });
+            }
+            CheckReport::Stage { name, kind, stage } => self.advance(name, kind, stage),
+            CheckReport::Excused { name, .. } => drop(self.excused.insert(name)),
+            CheckReport::VerdictAwaited { after } if self.verdict == VerdictState::Absent => {
+                self.verdict = VerdictState::Awaited(after);
+            }
+            CheckReport::VerdictGiven { wrong } => {
+                self.verdict = VerdictState::Given;
+                self.wrong_verdict = self.wrong_verdict.take().or(wrong);
+                self.advance(VERDICT.to_owned(), CheckKind::Verdict, CheckStage::Exercised);
+            }
+            CheckReport::VerdictAwaited { .. }
+            | CheckReport::Awaited { .. }
+            | CheckReport::Assumed { .. }
+            | CheckReport::Tolerated { .. } => {}
+            CheckReport::Operation { history, model, number, phase } => {
+                let (_, events) = self.histories.entry(history).or_insert((model, Vec::new()));
+                events.push(HistoryEvent { at, instance, number, phase });
+            }
+        }
+    }
+
+    fn advance(&mut self, name: String, kind: CheckKind, stage: CheckStage) {
+        let caveat = match stage {
+            CheckStage::Interrupted => Some(Gap::SomeInstances),
+            CheckStage::LostMemory => Some(Gap::LostMemory),
+            CheckStage::LackedNode => Some(Gap::LackedNode),
+            _ => None,
+        };
+        if let Some(gap) = caveat {
+            self.caveats.insert(name, gap);
+            return;
+        }
+        let known = self.stages.entry((name, kind)).or_insert(stage);
+        match (*known, stage) {
+            // The success of other instances doesn't make up for one that has given up.
+            (_, CheckStage::Registered)
+            | (CheckStage::Abandoned | CheckStage::Restarted | CheckStage::Unsupported, _) => {}
+            // Nodes that have converged may end one after the other.
+            (CheckStage::Exercised | CheckStage::ExercisedOnConstantStates, CheckStage::Stateless) => {}
+            _ => *known = stage,
+        }
+    }
+
+    /// Takes the clocks of a job's machines; `None`: some machine hasn't reported its clock, so no history can be judged.
+    pub fn set_clocks(&mut self, clocks: Option<Vec<MachineClock>>) {
+        if clocks.is_none() {
+            for name in self.histories.keys() {
+                self.stages.insert((name.clone(), CheckKind::History), CheckStage::Unsupported);
+            }
+        }
+        self.clocks = clocks.unwrap_or_default();
+    }
+
+    pub fn verdict(&self) -> VerdictState {
+        self.verdict
+    }
+
+    /// Whether a check is violated. A wrong verdict counts, although it doesn't stop the run.
+    pub fn has_failed(&self) -> bool {
+        !self.violations.is_empty() || self.wrong_verdict.is_some()
+    }
+
+    /// Judges histories, declared states and a missing verdict at the end of the run. `check_time`: for each history.
+    pub fn conclude(&mut self, at: Duration, check_time: Duration) {
+        let steps = (check_time.as_secs_f64() * STEPS_PER_SECOND) as u64;
+        self.conclude_within(at, Budget { steps });
+    }
+
+    fn conclude_within(&mut self, at: Duration, budget: Budget) {
+        self.is_concluded = true;
+        for ((name, kind), stage) in &self.stages {
+            if (*kind, *stage) == (CheckKind::Reachable, CheckStage::Registered) && !self.is_one_of_many {
+                self.violations.push(Violation::at_end(at, name, Gap::NotReached.to_string()));
+            }
+        }
+        if self.needs_verdict && self.verdict != VerdictState::Given && self.violations.is_empty() {
+            let message = "the first instance gave none before the run ended".to_owned();
+            self.advance(VERDICT.to_owned(), CheckKind::Verdict, CheckStage::Registered);
+            self.violations.push(Violation::at_end(at, VERDICT, message));
+        }
+        for (name, (model, events)) in std::mem::take(&mut self.histories) {
+            if self.stages.get(&(name.clone(), CheckKind::History)) == Some(&CheckStage::Unsupported) {
+                continue;
+            }
+            let gap = match histories::judge(&name, model, events, budget, &self.clocks) {
+                HistoryResult::Linearizable => None,
+                HistoryResult::NoSuccess => Some(Gap::NoSuccess),
+                HistoryResult::Undecided(undecided) => {
+                    self.undecided.push(undecided);
+                    Some(Gap::TooLong)
+                }
+                HistoryResult::Violated { message, concerned, operations } => {
+                    self.violations.push(Violation {
+                        concerned,
+                        operations,
+                        ..Violation::at_end(at, &name, message)
+                    });
+                    continue;
+                }
+            };
+            self.judged.insert(name, gap);
+        }
+    }
+
+    /// The violations in the order of their discovery.
+    pub fn violations(&self) -> &[Violation] {
+        &self.violations
+    }
+
+    /// Histories that were too long to check.
+    pub fn undecided(&self) -> &[Undecided] {
+        &self.undecided
+    }
+
+    /// The state of every check. `end` says why the run didn't go on, which is the gap of the checks that were still waiting.
+    pub fn checks(&self, end: Gap) -> Checks {
+        let mut messages: BTreeMap<&str, &str> = BTreeMap::new();
+        messages.extend(self.wrong_verdict.as_deref().map(|line| (VERDICT, line)));
+        for violation in &self.violations {
+            messages.entry(&violation.name).or_insert(&violation.message);
+        }
+        let mut checks = Checks::default();
+        for ((name, kind), stage) in &self.stages {
+            checks.add(match (messages.get(name.as_str()), self.gap(name, *kind, *stage, end)) {
+                (Some(message), _) => Check::violated(name, *kind, message),
+                (None, Some(gap)) => Check::with_gap(name, *kind, gap),
+                (None, None) => Check::held(name, *kind),
+            });
+        }
+        for (name, message) in messages {
+            if !self.stages.keys().any(|(known, _)| known == name) {
+                checks.add(Check::violated(name, CheckKind::Other, message));
+            }
+        }
+        checks
+    }
+
+    fn gap(&self, name: &str, kind: CheckKind, stage: CheckStage, end: Gap) -> Option<Gap> {
+        Some(match (stage, kind) {
+            (CheckStage::Exercised, _) => return self.caveats.get(name).copied(),
+            (CheckStage::ExercisedOnConstantStates, _) => Gap::ConstantStates,
+            (CheckStage::Stateless, _) => Gap::NoState,
+            (CheckStage::WithoutSuccess, _) => Gap::NoSuccess,
+            (CheckStage::Abandoned, _) => Gap::Abandoned,
+            (CheckStage::Restarted, _) => Gap::Restarted,
+            (CheckStage::Unsupported, CheckKind::History) => Gap::IncompleteHistory,
+            (CheckStage::Unsupported, _) => Gap::NeedsSimulation,
+            (_, CheckKind::History) if self.is_concluded => {
+                return self.judged.get(name).copied().unwrap_or(Some(Gap::NoSuccess));
+            }
+            (_, CheckKind::Reachable) if self.is_concluded => Gap::NotReached,
+            _ if self.excused.contains(name) => Gap::Excused,
+            _ => end,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splay_history::Phase;
+
+    use super::*;
+
+    fn operation(history: &str, number: u64, phase: Phase) -> CheckReport {
+        CheckReport::Operation { history: history.into(), model: Model::Register, number, phase }
+    }
+
+    fn invoke(name: &str, arguments: &[&str]) -> Phase {
+        let arguments = arguments.iter().map(|text| format!("i{text}e").as_bytes().into()).collect();
+        Phase::Invoke { name: name.into(), arguments }
+    }
+
+    fn stage(name: &str, kind: CheckKind, stage: CheckStage) -> CheckReport {
+        CheckReport::Stage { name: name.into(), kind, stage }
+    }
+
+    const MS: fn(u64) -> Duration = Duration::from_millis;
+
+    #[test]
+    fn histories_of_all_instances_are_one() {
+        let mut check_results = CheckResults::default();
+        // Workers report out of order.
+        check_results.apply(MS(3), 2, &operation("r", 1, invoke("read", &[])));
+        check_results.apply(MS(4), 2, &operation("r", 1, Phase::Ok(vec![b""[..].into()])));
+        check_results.apply(MS(1), 1, &operation("r", 1, invoke("write", &["5"])));
+        check_results.apply(MS(2), 1, &operation("r", 1, Phase::Ok(vec![])));
+        check_results.conclude(MS(9), DEFAULT_CHECK_TIME);
+        let [violation] = check_results.violations() else { panic!("{check_results:?}") };
+        assert_eq!((violation.at, violation.instance, violation.name.as_str()), (MS(9), None, "r"));
+        assert_eq!(
+            violation.message,
+            "the register is not linearizable (2 operations)\n  no order explains these:\n    \
+             [1] write(5) -> ok, from 0.001 s to 0.002 s\n    [2] read() -> nil, from 0.003 s to 0.004 s"
+        );
+        assert_eq!(violation.concerned, [1, 2]);
+    }
+
+    #[test]
+    fn a_history_that_is_too_long_says_so() {
+        let mut check_results = CheckResults::default();
+        for number in 0..20 {
+            check_results.apply(MS(number), 1, &operation("r", number, invoke("write", &["5"])));
+            check_results.apply(MS(20 + number), 1, &operation("r", number, Phase::Ok(vec![])));
+        }
+        check_results.apply(MS(1), 2, &operation("r", 1, invoke("write", &["6"])));
+        check_results.apply(MS(50), 2, &operation("r", 2, invoke("read", &[])));
+        // Of twenty writes of 5, this could be any.
+        check_results.apply(MS(51), 2, &operation("r", 2, Phase::Ok(vec![b"i5e"[..].into()])));
+        check_results.conclude_within(MS(60), Budget { steps: 5 });
+        let [undecided] = check_results.undecided() else { panic!("{check_results:?}") };
+        let text = undecided.to_string();
+        assert!(
+            text.contains("`r` is too long to check: 22 operations, 1 of them with an unknown"),
+            "{text}"
+        );
+        assert!(check_results.violations().is_empty());
+    }
+
+    #[test]
+    fn unreached_states_are_violations() {
+        let mut check_results = CheckResults::default();
+        for name in ["seen", "missed"] {
+            check_results.apply(MS(1), 1, &stage(name, CheckKind::Reachable, CheckStage::Registered));
+        }
+        check_results.apply(MS(2), 2, &stage("seen", CheckKind::Reachable, CheckStage::Exercised));
+        check_results.conclude(MS(3), DEFAULT_CHECK_TIME);
+        let names: Vec<&str> =
+            check_results.violations().iter().map(|violation| violation.name.as_str()).collect();
+        assert_eq!(names, ["missed"]);
+    }
+
+    #[test]
+    fn a_check_holds_only_once_it_is_exercised() {
+        use CheckStage::{Abandoned, Exercised, Pending, Registered};
+        for (stages, gap) in [
+            (&[Registered][..], Some(Gap::TimeLimit)),
+            (&[Registered, Exercised, Registered], None),
+            (&[Registered, Exercised, Pending], Some(Gap::TimeLimit)),
+            (&[Registered, Abandoned, Exercised], Some(Gap::Abandoned)),
+        ] {
+            let mut check_results = CheckResults::default();
+            for reached in stages {
+                check_results.apply(MS(1), 1, &stage("a", CheckKind::Eventually, *reached));
+            }
+            let checks = Vec::from(check_results.checks(Gap::TimeLimit));
+            assert_eq!(checks[0].gap, gap, "{stages:?}");
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! Prints a run and writes its results folder. An engine only produces reports. It hands them to a [`RunSink`], which decides
+//! when the run stops and passes each event to the reporters, so all engines have the same output. This crate knows no Lua.
+
+#![forbid(unsafe_code)]
+
+pub mod check_results;
+pub mod counters;
+mod event_log;
+mod histories;
+pub mod instance_set;
+mod kinds;
+mod logs;
+pub mod machines;
+pub mod measures;
+pub mod perfetto;
+pub mod population;
+pub mod progress;
+pub mod protobuf;
+mod repeats;
+pub mod reporter;
+pub mod results;
+pub mod run_state;
+mod samples;
+mod sink;
+pub mod summary;
+pub mod terminal;
+pub mod traffic;
+pub mod views;
+pub mod warnings;
+
+pub use sink::RunSink;

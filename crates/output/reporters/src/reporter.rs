@@ -1,0 +1,39 @@
+//! The interface of reporters. Each reporter of a run receives every event; none knows another.
+
+use std::time::Duration;
+
+use splay_report::event::Event;
+
+use crate::results::WriteError;
+use crate::run_state::RunState;
+
+#[derive(Debug)]
+pub enum ReporterError {
+    /// The reader of the command's output is gone.
+    OutputClosed,
+    Results(WriteError),
+}
+
+impl From<WriteError> for ReporterError {
+    fn from(failure: WriteError) -> Self {
+        ReporterError::Results(failure)
+    }
+}
+
+/// Receives the events of a run.
+pub trait Reporter: Send {
+    fn on_event(&mut self, event: &Event) -> Result<(), ReporterError>;
+
+    /// No event is waiting: buffered output can be written.
+    fn caught_up(&mut self) -> Result<(), ReporterError> {
+        Ok(())
+    }
+
+    /// Called about every 100 ms.
+    fn tick(&mut self, _now: Duration, _run_state: &RunState) -> Result<(), ReporterError> {
+        Ok(())
+    }
+
+    /// Called once at the end of the run.
+    fn finish(&mut self, run_state: &RunState) -> Result<(), ReporterError>;
+}

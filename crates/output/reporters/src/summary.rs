@@ -1,0 +1,413 @@
+//! Writes the summary of a run: a few lines for the terminal, summary.txt with a row per instance, and
+//! summary.json with all metrics.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+use std::path::Path;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::Serialize;
+use splay_model::churn::stats::Distribution;
+use splay_model::layer::LayerSettings;
+use splay_model::quantity::size_text;
+use splay_report::EndReason;
+use splay_report::RunDescription;
+use splay_report::checks::Checks;
+use splay_report::event::{Event, StopCause, UsageFields, rounded_seconds};
+use splay_report::{InstanceNumber, MessageCounts};
+
+use crate::machines::{MachineClock, Outage};
+use crate::reporter::{Reporter, ReporterError};
+use crate::results::{Results, read_json};
+use crate::run_state::{InstanceState, RunState, first_line};
+use crate::warnings;
+
+/// Greatest number of failures in the terminal's summary; the files have all.
+const MAX_FAILURES: usize = 10;
+
+/// The same for the lines of the table of measures.
+const MAX_MEASURE_LINES: usize = 16;
+
+/// Beyond this number of instances, the files have rows only for those that failed or lost a thread. A row takes 500 bytes.
+const MAX_ROWS: u32 = 100_000;
+
+/// Printed if no instance did anything, which may be because the program only defines functions.
+const NO_OUTPUT_HINT: &str = "no instance wrote or sent anything; if that's unexpected, check that the program passes its \
+                              main function to `events.run`";
+
+fn only_finished(run_state: &RunState) -> bool {
+    run_state.status() == 0
+        && run_state.measures().is_empty()
+        && run_state.checks().is_empty()
+        && run_state
+            .instances()
+            .all(|(_, entry)| matches!(entry.ended.as_deref(), Some((_, EndReason::Finished))))
+}
+
+/// The instances that have a row in the files.
+fn listed(run_state: &RunState) -> impl Iterator<Item = (InstanceNumber, &InstanceState)> {
+    let lists_all = run_state.total() <= MAX_ROWS;
+    run_state
+        .instances()
+        .filter(move |(_, entry)| lists_all || entry.failure.is_some() || entry.thread_errors > 0)
+}
+
+pub struct SummaryFiles {
+    run: RunDescription,
+    started: Timestamp,
+    results: Results,
+}
+
+impl SummaryFiles {
+    pub fn new(run: RunDescription, started: Timestamp, results: Results) -> SummaryFiles {
+        SummaryFiles { run, started, results }
+    }
+}
+
+impl Reporter for SummaryFiles {
+    fn on_event(&mut self, _event: &Event) -> Result<(), ReporterError> {
+        Ok(())
+    }
+
+    fn finish(&mut self, run_state: &RunState) -> Result<(), ReporterError> {
+        self.results.write_json("summary.json", &summary(run_state, &self.run, self.started))?;
+        let text = table(run_state, &self.run, self.started);
+        Ok(self.results.write("summary.txt", text.as_bytes())?)
+    }
+}
+
+/// Counts the kinds of ends, most frequent first: `48 finished, 1 error, 1 exit 3`.
+fn endings(run_state: &RunState) -> String {
+    let mut counts: Vec<(String, u32)> = run_state.endings().into_iter().collect();
+    counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    counts.iter().map(|(label, count)| format!("{count} {label}")).collect::<Vec<_>>().join(", ")
+}
+
+/// The summary on the terminal. If `failures_shown`, it leaves out the reasons of failed instances.
+pub fn short_summary(run_state: &RunState, folder: &Path, failures_shown: bool) -> String {
+    let mut text = String::new();
+    let measures = run_state.measures().table(run_state.latest());
+    text.extend(measures.iter().take(MAX_MEASURE_LINES).map(|line| format!("splay: {line}\n")));
+    if measures.len() > MAX_MEASURE_LINES {
+        let _ =
+            writeln!(text, "splay: ... and {} more (all in summary.txt)", measures.len() - MAX_MEASURE_LINES);
+    }
+    let cause = run_state.cause().map_or(String::new(), |cause| format!(" ({cause})"));
+    let (total, time) = (instances(run_state.total()), seconds_text(run_state.latest()));
+    let _ = writeln!(text, "splay: {total} in {time}{cause}: {}", endings(run_state));
+    if let Some(line) = churn_line(run_state) {
+        let _ = writeln!(text, "splay: churn: {line}");
+    }
+    let failed = run_state
+        .instances()
+        .filter_map(|(number, entry)| Some((number, one_line(entry.failure.as_deref()?))));
+    list_messages(&mut text, failed.filter(|_| !failures_shown), "failed");
+    let threads = run_state.instances().filter_map(|(number, entry)| {
+        let first = entry.first_thread_error.as_ref()?;
+        let count = entry.thread_errors;
+        let what = match (entry.lived_on, count) {
+            (false, 1) => "a thread died".to_owned(),
+            (false, _) => format!("threads died ({count})"),
+            (true, 1) => "the main thread died, but the instance kept running".to_owned(),
+            (true, _) => {
+                format!("threads died ({count}), including the main one, but the instance kept running")
+            }
+        };
+        Some((number, format!("{what}: {first}")))
+    });
+    list_messages(&mut text, threads, "lost threads");
+    for line in run_state.checks().results_line().into_iter().chain(closing_warnings(run_state)) {
+        let _ = writeln!(text, "splay: {line}");
+    }
+    let _ = writeln!(text, "splay: results in {}", folder.display());
+    text
+}
+
+/// The warnings that only the complete run gives a reason for.
+fn closing_warnings(run_state: &RunState) -> Vec<String> {
+    let mut warnings = run_state.checks().warnings();
+    warnings.extend(run_state.check_results().undecided().iter().map(ToString::to_string));
+    warnings.extend(run_state.kinds().warnings());
+    let usage = run_state.usage();
+    if run_state.lines() + usage.sent_bytes + usage.received_bytes == 0 && only_finished(run_state) {
+        warnings.push(NO_OUTPUT_HINT.to_owned());
+    }
+    warnings
+}
+
+/// All warnings of the run. Those of the events come last, because only they can be many.
+fn all_warnings(run_state: &RunState) -> Vec<String> {
+    let mut all = warnings::of_command();
+    for text in closing_warnings(run_state).iter().chain(run_state.warnings().texts()) {
+        all.add(text);
+    }
+    all.texts().to_vec()
+}
+
+/// Lists the first few messages. Equal messages share a line; the last line counts the rest.
+fn list_messages(text: &mut String, all: impl Iterator<Item = (u32, String)>, what: &str) {
+    let mut alike: Vec<(u32, String, u32)> = Vec::new();
+    let mut more = 0;
+    for (number, line) in all {
+        match alike.iter().position(|(_, said, _)| *said == line) {
+            Some(at) => alike[at].2 += 1,
+            None if alike.len() < MAX_FAILURES => alike.push((number, line, 0)),
+            None => more += 1,
+        }
+    }
+    for (number, line, others) in alike {
+        let others = if others > 0 { format!(" and {others} more:") } else { String::new() };
+        let _ = writeln!(text, "  [{number}]{others} {line}");
+    }
+    if more > 0 {
+        let _ = writeln!(text, "  ... and {more} more that {what} (all in summary.txt)");
+    }
+}
+
+/// `1 instance`, `2 instances`.
+pub fn instances(count: u32) -> String {
+    if count == 1 { "1 instance".to_owned() } else { format!("{count} instances") }
+}
+
+fn one_line(ending: &EndReason) -> String {
+    first_line(&ending.to_string()).to_owned()
+}
+
+fn seconds_text(duration: Duration) -> String {
+    match duration.as_secs_f64() {
+        short if short < 10.0 => format!("{short:.2} s"),
+        seconds => format!("{seconds:.1} s"),
+    }
+}
+
+/// Summarizes churn: `62 events, late by 0.2 ms (median), 1.1 ms (p99), 1.4 ms (most)`.
+fn churn_line(run_state: &RunState) -> Option<String> {
+    let delays = run_state.lateness()?;
+    let ms = |seconds: f64| format!("{:.1} ms", seconds * 1e3);
+    let (p50, p99, max) = (ms(delays.p50), ms(delays.p99), ms(delays.max));
+    Some(format!("{} events, late by {p50} (median), {p99} (p99), {max} (most)", delays.count))
+}
+
+/// The text of summary.txt.
+fn table(run_state: &RunState, run: &RunDescription, started: Timestamp) -> String {
+    let mut text = String::new();
+    let mut field = |name: &str, value: String| {
+        let _ = writeln!(text, "{name:<10} {value}");
+    };
+    field("app", run.app_title.clone());
+    field("command", run.command.clone());
+    field("started", started.strftime("%Y-%m-%d %H:%M:%S UTC").to_string());
+    let cause = run_state.cause().map_or(String::new(), |cause| format!(" ({cause})"));
+    field("duration", format!("{}{cause}", seconds_text(run_state.latest())));
+    field("instances", format!("{}: {}", run_state.total(), endings(run_state)));
+    let usage = run_state.usage();
+    field("cpu", seconds_text(usage.cpu));
+    let (sent, received) = (size_text(usage.sent_bytes), size_text(usage.received_bytes));
+    field("traffic", format!("{sent} sent, {received} received"));
+    field("calls", format!("{} made, {} served", usage.calls_made, usage.calls_served));
+    field("seed", run.seed.to_string());
+    if let Some(line) = churn_line(run_state) {
+        field("churn", line);
+    }
+    for line in run_state.checks().lines() {
+        field("checks", line.trim_start_matches("checks ").to_owned());
+    }
+    let is_lost = |entry: &InstanceState| matches!(entry.failure.as_deref(), Some(EndReason::Lost));
+    let lost: Vec<String> = run_state
+        .instances()
+        .filter(|(_, entry)| is_lost(entry))
+        .map(|(number, _)| number.to_string())
+        .collect();
+    if !lost.is_empty() {
+        let (count, numbers) = (instances(lost.len() as u32), lost.join(", "));
+        field("lost", format!("{count} ({numbers}); the table of message kinds omits their messages"));
+    }
+    text += &run_state.kinds().table();
+    if !run_state.measures().is_empty() {
+        let _ = writeln!(text, "\n{}", run_state.measures().table(run_state.latest()).join("\n"));
+    }
+    let group_width = run.groups.sizes().map(|(group, _)| group.name().len().max("group".len())).max();
+    let group_and_site = |group: Option<&str>, site: Option<&str>| {
+        let group = group_width.map(|width| format!("  {:<width$}", group.unwrap_or_default()));
+        let site = site.map(|site| format!("  {}", splay_chart::one_line(site)));
+        group.into_iter().chain(site).collect::<String>().trim_end().to_owned()
+    };
+    let _ = writeln!(
+        text,
+        "\n{:>8}  {:<13} {:>9} {:>9} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>7}{}",
+        "instance",
+        "end",
+        "seconds",
+        "cpu s",
+        "memory",
+        "sent",
+        "received",
+        "calls",
+        "served",
+        "lines",
+        "died",
+        group_and_site(Some("group"), (!run.sites.is_empty()).then_some("site"))
+    );
+    for (number, entry) in listed(run_state) {
+        let (at, label) = match entry.ended.as_deref() {
+            Some((at, ending)) => (*at, ending.label()),
+            None => (Duration::ZERO, "never started".to_owned()),
+        };
+        let lived = at.saturating_sub(entry.started.unwrap_or(at)).as_secs_f64();
+        let usage = entry.usage();
+        let _ = writeln!(
+            text,
+            "{number:>8}  {label:<13} {lived:>9.3} {:>9.3} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>7}{}",
+            usage.cpu.as_secs_f64(),
+            size_text(usage.memory_bytes),
+            size_text(usage.sent_bytes),
+            size_text(usage.received_bytes),
+            usage.calls_made,
+            usage.calls_served,
+            entry.lines,
+            entry.thread_errors,
+            group_and_site(run.group_of(number), run.site_of(number)),
+        );
+    }
+    let mut errors = String::new();
+    for (number, entry) in run_state.instances() {
+        if let Some(ending @ EndReason::Error(_)) = entry.failure.as_deref() {
+            let _ = writeln!(errors, "\n[{number}] {ending}");
+        }
+        if let Some(error) = &entry.first_thread_error {
+            let _ = writeln!(errors, "\n[{number}] first thread that died: {error}");
+        }
+    }
+    text + &errors
+}
+
+/// The content of summary.json.
+#[derive(Debug, Serialize)]
+struct Summary<'a> {
+    app: &'a Path,
+    started_at: String,
+    duration_seconds: f64,
+    status: u8,
+    stopped_by: Option<StopCause>,
+    checks: Checks,
+    warnings: Vec<String>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    layers: &'a [LayerSettings],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    flaws: Option<Vec<&'a String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    clocks: Option<&'a [MachineClock]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    outages: Option<&'a [Outage]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    machines: Option<&'a BTreeSet<String>>,
+    instances: u32,
+    mean_live: f64,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    groups: BTreeMap<&'a str, GroupTotals>,
+    ended_well: u32,
+    failed: u32,
+    never_started: u32,
+    lines: u64,
+    usage: UsageFields,
+    /// By kind.
+    messages: &'a BTreeMap<String, MessageCounts>,
+    /// Delays of churn events.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    churn_late_seconds: Option<Distribution>,
+    per_instance: Vec<Row<'a>>,
+}
+
+/// Sums over the members of a group.
+#[derive(Debug, Default, Serialize)]
+pub struct GroupTotals {
+    instances: u32,
+    mean_live: f64,
+    sent_bytes: u64,
+    calls_made: u64,
+}
+
+impl GroupTotals {
+    pub fn add(&mut self, live_share: f64, sent_bytes: u64, calls_made: u64) {
+        self.instances += 1;
+        self.mean_live += live_share;
+        self.sent_bytes += sent_bytes;
+        self.calls_made += calls_made;
+    }
+}
+
+#[derive(Debug, Serialize)]
+struct Row<'a> {
+    instance: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    site: Option<&'a str>,
+    /// `null`: the instance never started.
+    ending: Option<&'a EndReason>,
+    started_at: Option<f64>,
+    ended_at: Option<f64>,
+    starts: u32,
+    lines: u64,
+    usage: UsageFields,
+    threads_died: u64,
+    first_thread_error: Option<&'a str>,
+}
+
+fn summary<'a>(run_state: &'a RunState, run: &'a RunDescription, started: Timestamp) -> Summary<'a> {
+    let row = |(instance, entry): (u32, &'a InstanceState)| Row {
+        instance,
+        group: run.group_of(instance),
+        site: run.site_of(instance),
+        ending: entry.ended.as_deref().map(|(_, ending)| ending),
+        started_at: entry.started.map(rounded_seconds),
+        ended_at: entry.ended.as_deref().map(|(at, _)| rounded_seconds(*at)),
+        starts: entry.starts,
+        lines: entry.lines,
+        usage: (&entry.usage()).into(),
+        threads_died: entry.thread_errors,
+        first_thread_error: entry.first_thread_error.as_deref(),
+    };
+    let mut groups: BTreeMap<_, _> =
+        run.groups.sizes().map(|(group, _)| (group.name(), GroupTotals::default())).collect();
+    for (number, entry) in run_state.instances() {
+        if let Some(totals) = run.group_of(number).and_then(|name| groups.get_mut(name)) {
+            totals.add(run_state.live_share(number), entry.usage().sent_bytes, entry.usage().calls_made);
+        }
+    }
+    Summary {
+        app: &run.app,
+        started_at: started.to_string(),
+        duration_seconds: rounded_seconds(run_state.latest()),
+        status: run_state.status(),
+        stopped_by: run_state.cause(),
+        checks: run_state.checks(),
+        warnings: all_warnings(run_state),
+        layers: run_state.layers(),
+        flaws: run_state.job().map(|job| job.flaws.iter().chain(&job.disturbances).collect()),
+        clocks: run_state.job().and_then(|job| job.clocks.as_deref()),
+        outages: run_state.job().map(|job| &job.outages[..]),
+        machines: run_state.job().map(|job| &job.machines),
+        instances: run_state.total(),
+        mean_live: (1..=run_state.total()).map(|number| run_state.live_share(number)).sum(),
+        groups,
+        ended_well: run_state.exited(),
+        failed: run_state.failed(),
+        never_started: run_state.never_started(),
+        lines: run_state.lines(),
+        usage: (&run_state.usage()).into(),
+        messages: &run_state.kinds().counts,
+        churn_late_seconds: run_state.lateness(),
+        per_instance: listed(run_state).map(row).collect(),
+    }
+}
+
+/// Reads the error of the first instance that has one from the summary.json of another process.
+pub fn first_error(results: &Path) -> Option<String> {
+    let summary = read_json(&results.join("summary.json"));
+    summary["per_instance"].as_array()?.iter().find_map(|row| {
+        let error = row["first_thread_error"].as_str().or(row["ending"]["message"].as_str())?;
+        Some(first_line(error).to_owned())
+    })
+}
