@@ -82,11 +82,12 @@ native! {
     /// chunks: `head, watcher, stream, first`, where `first` is a chunk that is already there.
     fn handle(cx, stack) {
         let method = text(stack, 2)?;
+        let content_type = stack.bytes(4);
         let request = Request {
             method: &method,
-            target: stack.check_bytes(3)?,
-            content_type: stack.bytes(4),
-            body: stack.bytes(5).unwrap_or_default(),
+            target: &stack.check_bytes(3)?,
+            content_type: content_type.as_deref(),
+            body: &stack.bytes(5).unwrap_or_default(),
         };
         let (close, now) = (stack.truth(6), wall(cx));
         let (reply, watch) = with(cx, stack, |store| {

@@ -133,7 +133,7 @@ native! {
             }
             stack.push_display(index);
             let text = stack.bytes(-1).ok_or("'tostring' must return a string to 'print'")?;
-            line.extend_from_slice(text);
+            line.extend_from_slice(&text);
             stack.pop(1);
         }
         line.push(b'\n');
@@ -145,7 +145,7 @@ native! {
     fn write(cx, stack) {
         let stream = if stack.check_number(1)? == 2.0 { OutputStream::Err } else { OutputStream::Out };
         for index in 2..=stack.top() {
-            cx.write(stream, stack.check_bytes(index)?);
+            cx.write(stream, &stack.check_bytes(index)?);
         }
         Ok(Return::Values(0))
     }
@@ -247,11 +247,11 @@ native! {
     /// `loadstring(source[, name])`: function, or nil and a message.
     fn loadstring(cx, stack) {
         let source = stack.check_bytes(1)?;
-        let name = match stack.bytes(2) {
+        let name = match stack.bytes(2).as_deref() {
             Some(name) => String::from_utf8_lossy(name).into_owned(),
-            None => String::from_utf8_lossy(source).into_owned(),
+            None => String::from_utf8_lossy(&source).into_owned(),
         };
-        Ok(match load_source(stack, &name, source) {
+        Ok(match load_source(stack, &name, &source) {
             Ok(()) => Return::Values(1),
             Err(message) => nil_and_message(stack, &message),
         })

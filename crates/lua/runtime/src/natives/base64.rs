@@ -25,7 +25,7 @@ pub(super) const ENGINE: GeneralPurpose = GeneralPurpose::new(
 native! {
     /// `encode(bytes) -> text`
     fn encode(cx, stack) {
-        let text = ENGINE.encode(stack.check_bytes(1)?);
+        let text = ENGINE.encode(&*stack.check_bytes(1)?);
         stack.push_str(&text);
         Ok(Return::Values(1))
     }

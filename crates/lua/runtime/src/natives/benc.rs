@@ -42,7 +42,7 @@ native! {
     /// `decode(bytes) -> value, length`; raises an error for invalid bytes.
     fn decode(cx, stack) {
         let data = stack.check_bytes(1)?;
-        let used = benc::decode(stack, data);
+        let used = benc::decode(stack, &data);
         let used = used.map_err(|error| NativeError::Message(format!("corrupted data: {error}")))?;
         stack.push_int(used as i64);
         Ok(Return::Values(2))

@@ -76,7 +76,7 @@ impl Instance {
         let cx = self.context();
         let _running = cx.enter();
         let reference = cx.existing_extension::<Installed>()?.expose.get();
-        call_installed(cx, reference, |_| 0, |stack| stack.bytes(-1).map(<[u8]>::to_vec)).flatten()
+        call_installed(cx, reference, |_| 0, |stack| stack.bytes(-1).as_deref().map(<[u8]>::to_vec)).flatten()
     }
 
     /// Takes a last look at the conditions of `check.eventually`. `is_own_end`: the program has ended by itself.
@@ -135,7 +135,7 @@ fn deadline(cx: &Ctx, within: Duration) -> Duration {
 }
 
 fn text(stack: Stack, index: i32) -> Result<String, NativeError> {
-    stack.check_bytes(index).map(|bytes| String::from_utf8_lossy(bytes).into_owned())
+    stack.check_bytes(index).map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
 }
 
 fn seconds(stack: Stack, index: i32) -> Result<Duration, NativeError> {
@@ -145,7 +145,7 @@ fn seconds(stack: Stack, index: i32) -> Result<Duration, NativeError> {
 
 /// Reads the first two arguments of most functions here.
 fn kind_and_name(stack: Stack) -> Result<(CheckKind, String), NativeError> {
-    let kind = match stack.check_bytes(1)? {
+    let kind = match &*stack.check_bytes(1)? {
         b"always" => CheckKind::Always,
         b"eventually" => CheckKind::Eventually,
         b"unreachable" => CheckKind::Unreachable,

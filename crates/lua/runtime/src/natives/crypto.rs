@@ -176,7 +176,7 @@ fn give(stack: Stack, digest: Vec<u8>, raw: i32) -> NativeResult {
 }
 
 fn update<H: Hash>(stack: Stack) -> NativeResult {
-    object::<H>(stack).current.update(stack.check_bytes(2)?);
+    object::<H>(stack).current.update(&stack.check_bytes(2)?);
     stack.set_top(1);
     Ok(Return::Values(1))
 }
@@ -184,7 +184,7 @@ fn update<H: Hash>(stack: Stack) -> NativeResult {
 fn digest<H: Hash>(stack: Stack) -> NativeResult {
     let object = object::<H>(stack);
     if !stack.is_nil(2) {
-        object.current.update(stack.check_bytes(2)?);
+        object.current.update(&stack.check_bytes(2)?);
     }
     give(stack, object.current.clone().finish(), 3)
 }
@@ -242,7 +242,7 @@ native! {
     /// `evp.digest(type, bytes[, raw]) -> digest`
     fn evp_digest(cx, stack) {
         let mut digest = Digest::new(&algorithm(stack, 1)?).ok_or_else(invalid_type)?;
-        digest.update(stack.check_bytes(2)?);
+        digest.update(&stack.check_bytes(2)?);
         give(stack, digest.finish(), 3)
     }
 
@@ -266,7 +266,7 @@ native! {
     /// `hmac.new(type, key) -> keyed digest object`
     fn hmac_new(cx, stack) {
         let name = algorithm(stack, 1)?;
-        let initial = KeyedDigest::new(&name, stack.check_bytes(2)?).ok_or_else(invalid_type)?;
+        let initial = KeyedDigest::new(&name, &stack.check_bytes(2)?).ok_or_else(invalid_type)?;
         push_object(stack, HashObject { current: initial.clone(), initial }, HMAC);
         Ok(Return::Values(1))
     }
@@ -275,8 +275,8 @@ native! {
     fn hmac_digest(cx, stack) {
         let name = algorithm(stack, 1)?;
         let bytes = stack.check_bytes(2)?;
-        let mut keyed = KeyedDigest::new(&name, stack.check_bytes(3)?).ok_or_else(invalid_type)?;
-        keyed.update(bytes);
+        let mut keyed = KeyedDigest::new(&name, &stack.check_bytes(3)?).ok_or_else(invalid_type)?;
+        keyed.update(&bytes);
         give(stack, keyed.finish(), 4)
     }
 
@@ -317,7 +317,7 @@ native! {
 
     /// `hex(bytes) -> digest` in hexadecimal.
     fn md5_hex(cx, stack) {
-        stack.push_str(&md5_of(stack.check_bytes(1)?));
+        stack.push_str(&md5_of(&stack.check_bytes(1)?));
         Ok(Return::Values(1))
     }
 }

@@ -54,7 +54,7 @@ fn combine(stack: Stack, operation: fn(u8, u8) -> u8) -> NativeResult {
     if a.len() != b.len() {
         return refuse(stack, "length of strings is not equal");
     }
-    let combined: Vec<u8> = a.iter().zip(b).map(|(a, b)| operation(*a, *b)).collect();
+    let combined: Vec<u8> = a.iter().zip(&*b).map(|(a, b)| operation(*a, *b)).collect();
     give(stack, &combined)
 }
 

@@ -63,8 +63,8 @@ pub(super) fn install(stack: Stack) {
     stack.pop(2);
 }
 
-fn path_at<'a>(stack: Stack<'a>, index: i32) -> Result<&'a Path, NativeError> {
-    stack.check_bytes(index).map(|name| Path::new(OsStr::from_bytes(name)))
+fn path_at(stack: Stack, index: i32) -> Result<PathBuf, NativeError> {
+    stack.check_bytes(index).map(|name| OsStr::from_bytes(&name).into())
 }
 
 fn simulated(cx: &Ctx) -> Result<Rc<SimulatedDisk>, NativeError> {
@@ -145,7 +145,7 @@ fn foreign_records(cx: &Ctx, name: &Path) -> Option<String> {
 native! {
     /// `claim_journal(name)`: warns if the instance is about to read records of others.
     fn claim_journal(cx, stack) {
-        if let Some(text) = foreign_records(cx, path_at(stack, 1)?) {
+        if let Some(text) = foreign_records(cx, &path_at(stack, 1)?) {
             cx.warn("journal", || text);
         }
         Ok(Return::Values(0))
@@ -169,7 +169,7 @@ native! {
 
     /// `sync(name)`: makes a file or folder durable, and the folder that contains it.
     fn sync_name(cx, stack) {
-        let name = path_at(stack, 1)?;
+        let name = &*path_at(stack, 1)?;
         begin_change(cx, FileChange::Sync, name)?;
         let result = match cx.disk() {
             None => sync_file_and_name(name),
@@ -189,8 +189,8 @@ native! {
 
     /// `path(name, mode) -> path` of the file that `io.open` opens, or nil and an error.
     fn path(cx, stack) {
-        let (name, mode) = (path_at(stack, 1)?, stack.check_bytes(2)?);
-        let access = Access::of_mode(mode);
+        let (name, mode) = (&*path_at(stack, 1)?, stack.check_bytes(2)?);
+        let access = Access::of_mode(&mode);
         if access == Access::Truncate || cx.killed.get() {
             begin_change(cx, FileChange::Create, name)?;
         }
@@ -205,8 +205,8 @@ native! {
 
     /// `open(path, mode) -> number`, or nil if a crash does not affect the file.
     fn open(cx, stack) {
-        let (path, mode) = (path_at(stack, 1)?, stack.check_bytes(2)?);
-        let (access, reads) = (Access::of_mode(mode), mode.contains(&b'+'));
+        let (path, mode) = (&*path_at(stack, 1)?, stack.check_bytes(2)?);
+        let (access, reads) = (Access::of_mode(&mode), mode.contains(&b'+'));
         if access == Access::Read {
             return Ok(Return::Values(0));
         }
@@ -218,7 +218,7 @@ native! {
     /// `write(number, bytes[, position]) -> due, kept`: numbers of bytes that have to leave the buffer, and that stay.
     fn write(cx, stack) {
         let at = stack.number(3).map(|at| at as u64);
-        let (due, kept) = simulated(cx)?.buffer(stack.check_number(1)? as u64, stack.check_bytes(2)?, at);
+        let (due, kept) = simulated(cx)?.buffer(stack.check_number(1)? as u64, &stack.check_bytes(2)?, at);
         stack.push_number(due as f64);
         stack.push_number(kept as f64);
         Ok(Return::Values(2))
@@ -240,7 +240,7 @@ native! {
 
     /// `moved(number, method)`: the program calls `seek`, or a method that reads.
     fn moved(cx, stack) {
-        let movement = if stack.check_bytes(2)? == b"seek" { Movement::Seek } else { Movement::Read };
+        let movement = if &*stack.check_bytes(2)? == b"seek" { Movement::Seek } else { Movement::Read };
         simulated(cx)?.note_movement(stack.check_number(1)? as u64, movement);
         Ok(Return::Values(0))
     }
@@ -256,7 +256,7 @@ native! {
 
     /// `buffering(number, mode)` as for `file:setvbuf`.
     fn buffering(cx, stack) {
-        let buffering = match stack.check_bytes(2)? {
+        let buffering = match &*stack.check_bytes(2)? {
             b"no" => Buffering::None,
             b"line" => Buffering::Line,
             _ => Buffering::Full,
@@ -275,14 +275,14 @@ native! {
 
     /// `remove(name)`, as `os.remove`.
     fn remove(cx, stack) {
-        let name = path_at(stack, 1)?;
+        let name = &*path_at(stack, 1)?;
         begin_change(cx, FileChange::Remove, name)?;
         Ok(outcome(stack, Some(name), simulated(cx)?.remove(name)))
     }
 
     /// `rename(old, new)`, as `os.rename`.
     fn rename(cx, stack) {
-        let (from, to) = (path_at(stack, 1)?, path_at(stack, 2)?);
+        let (from, to) = (&*path_at(stack, 1)?, &*path_at(stack, 2)?);
         begin_change(cx, FileChange::Rename, from)?;
         Ok(outcome(stack, Some(from), simulated(cx)?.rename(from, to)))
     }

@@ -126,7 +126,7 @@ if !stack.wants_results() {
 
     /// `kill(name) -> true` or `nil, "not found"`. Killing oneself does not return.
     fn kill(cx, stack) {
-        let id = stack.bytes(1).and_then(thread_named);
+        let id = stack.bytes(1).as_deref().and_then(thread_named);
         if id.is_some() && cx.thread().ok() == id {
             cx.kill(id.expect("checked"));
             return Ok(Return::Suspend);
@@ -142,14 +142,14 @@ if !stack.wants_results() {
 
     /// `status(name) -> "suspended" | "running" | "normal" | "dead"`
     fn status(cx, stack) {
-        let status = stack.bytes(1).and_then(thread_named).map_or("dead", |id| cx.status(id));
+        let status = stack.bytes(1).as_deref().and_then(thread_named).map_or("dead", |id| cx.status(id));
         stack.push_str(status);
         Ok(Return::Values(1))
     }
 
     /// `dead(name) -> boolean`
     fn dead(cx, stack) {
-        let status = stack.bytes(1).and_then(thread_named).map_or("dead", |id| cx.status(id));
+        let status = stack.bytes(1).as_deref().and_then(thread_named).map_or("dead", |id| cx.status(id));
         stack.push_bool(status == "dead");
         Ok(Return::Values(1))
     }
@@ -163,7 +163,7 @@ if !stack.wants_results() {
 
     /// `run()`: the main chunk waits until nothing can run any more.
     fn run(cx, stack) {
-        let first = if stack.is_nil(1) { cx.first_created() } else { stack.bytes(1).and_then(thread_named) };
+        let first = if stack.is_nil(1) { cx.first_created() } else { stack.bytes(1).as_deref().and_then(thread_named) };
         if let Some(first) = first {
             cx.set_first_thread(first);
         }

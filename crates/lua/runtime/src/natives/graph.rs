@@ -187,7 +187,7 @@ impl Graph {
 }
 
 fn graph(stack: Stack) -> Result<Graph, NativeError> {
-    Graph::from_bytes(stack.check_bytes(1)?)
+    Graph::from_bytes(&stack.check_bytes(1)?)
         .ok_or_else(|| NativeError::Argument(1, "graph expected".to_owned()))
 }
 

@@ -19,7 +19,7 @@ pub const MODULE: NativeModule = NativeModule {
 };
 
 fn text(stack: Stack, index: i32) -> String {
-    String::from_utf8_lossy(stack.bytes(index).unwrap_or_default()).into_owned()
+    String::from_utf8_lossy(&stack.bytes(index).unwrap_or_default()).into_owned()
 }
 
 fn groups(stack: Stack) -> Groups {

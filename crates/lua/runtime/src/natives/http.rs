@@ -51,7 +51,7 @@ fn push_fields(stack: Stack, fields: &[Header<'_>]) {
         stack.push_value(-1);
         stack.raw_get(-3);
         if let Some(first) = stack.bytes(-1) {
-            value = [first, b", ", &value].concat();
+            value = [&*first, b", ", &value].concat();
         }
         stack.pop(1);
         stack.push_bytes(&value);
@@ -65,7 +65,7 @@ const MALFORMED: &str = "malformed response headers";
 native! {
     /// `fields(lines) -> table` or nil and a reason. The lines end in CRLF, the empty one included.
     fn fields(cx, stack) {
-        let message = [STATUS_LINE, stack.check_bytes(1)?].concat();
+        let message = [STATUS_LINE, &stack.check_bytes(1)?].concat();
         let mut room = INITIAL_FIELDS;
         loop {
             let mut headers = vec![EMPTY_HEADER; room];

@@ -71,8 +71,7 @@ pub(super) fn position_of(cx: &Ctx, stack: Stack) -> Option<u32> {
     }
     stack.field(1, c"ip");
     stack.field(1, c"port");
-    let (ip, port) =
-        (String::from_utf8_lossy(stack.bytes(-2)?), u16::try_from(stack.number(-1)? as i64).ok()?);
+    let (ip, port) = (stack.text(-2)?, u16::try_from(stack.number(-1)? as i64).ok()?);
     match ip.parse() {
         Ok(ip) => position_at(cx, SocketAddr::new(ip, port)),
         Err(_) => (1..=job.total()).find(|position| {
@@ -197,7 +196,7 @@ pub(crate) fn push_plain_field(cx: &Ctx, stack: Stack, name: &[u8]) -> bool {
 
 /// For an `__index` of the job: pushes the field, if that needs neither the job table nor a whole list.
 pub(super) fn push_cheap_field(cx: &Ctx, stack: Stack) -> bool {
-    push_plain_field(cx, stack, stack.bytes(2).unwrap_or_default()) || node_list::push_cheap_list(cx, stack)
+    push_plain_field(cx, stack, &stack.bytes(2).unwrap_or_default()) || node_list::push_cheap_list(cx, stack)
 }
 
 /// Pushes the job table.

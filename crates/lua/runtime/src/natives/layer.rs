@@ -49,7 +49,7 @@ fn add_prefix(stack: Stack) -> Result<(), NativeError> {
     stack.raw_get(upvalue(2));
     if stack.is_nil(-1) {
         stack.pop(1);
-        stack.push_bytes(&[stack.bytes(upvalue(1)).unwrap_or_default(), stack.check_bytes(2)?].concat());
+        stack.push_bytes(&[&*stack.bytes(upvalue(1)).unwrap_or_default(), &stack.check_bytes(2)?].concat());
         stack.push_value(2);
         stack.push_value(-2);
         stack.raw_set(upvalue(2));
@@ -95,7 +95,7 @@ native! {
 
     /// `is_name(text) -> boolean`: whether a layer can have this name.
     fn is_name(_cx, stack) {
-        stack.push_bool(stack.bytes(1).is_some_and(message_kind::is_layer));
+        stack.push_bool(stack.bytes(1).as_deref().is_some_and(message_kind::is_layer));
         Ok(Return::Values(1))
     }
 
@@ -103,7 +103,7 @@ native! {
     fn arguments(cx, stack) {
         let protocol = stack.check_bytes(1)?;
         let is_meant = |word: &&String| {
-            word.trim_start_matches('-').as_bytes().strip_prefix(protocol).is_some_and(|rest| rest.starts_with(b"."))
+            word.trim_start_matches('-').as_bytes().strip_prefix(&*protocol).is_some_and(|rest| rest.starts_with(b"."))
         };
         let words: Vec<&String> = cx.setup().arguments.iter().filter(is_meant).collect();
         if words.is_empty() {
@@ -133,7 +133,7 @@ native! {
 
     /// `count_calls(layer, setting)`: gives the remote calls of a layer their own kinds. `setting` names their timeout, if any.
     fn count_calls(cx, stack) {
-        let replies = cx.totals.kinds.borrow_mut().add_layer(stack.check_bytes(1)?)?;
+        let replies = cx.totals.kinds.borrow_mut().add_layer(&stack.check_bytes(1)?)?;
         if let Some(setting) = stack.text(2) {
             cx.totals.layers.watch_replies(replies, setting);
         }

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use super::base64::ENGINE;
 use super::function_table;
 use crate::native;
-use crate::vm::{NativeError, NativeModule, NativeResult, Return, Stack};
+use crate::vm::{LuaBytes, NativeError, NativeModule, NativeResult, Return, Stack};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.mime_core",
@@ -53,7 +53,7 @@ fn check_marker(chunk: &[u8], marker: &[u8]) -> Result<(), NativeError> {
 }
 
 /// An optional string argument.
-fn optional<'a>(stack: Stack<'a>, index: i32) -> Result<Option<&'a [u8]>, NativeError> {
+fn optional<'a>(stack: Stack<'a>, index: i32) -> Result<Option<LuaBytes<'a>>, NativeError> {
     if stack.is_nil(index) { Ok(None) } else { stack.check_bytes(index).map(Some) }
 }
 
@@ -70,8 +70,10 @@ fn two_nils(stack: Stack) -> NativeResult {
 
 /// Runs a filter of bytes: `convert(input, last)` returns the output and the rest.
 fn filter(stack: Stack, convert: impl Fn(&[u8], bool) -> (Vec<u8>, Vec<u8>)) -> NativeResult {
-    let Some(left) = optional(stack, 1)? else { return two_nils(stack) };
-    let Some(chunk) = optional(stack, 2)? else {
+    let left = optional(stack, 1)?;
+    let Some(left) = left.as_deref() else { return two_nils(stack) };
+    let chunk = optional(stack, 2)?;
+    let Some(chunk) = chunk.as_deref() else {
         let (output, _) = convert(left, true);
         if output.is_empty() {
             return two_nils(stack);
@@ -125,7 +127,7 @@ fn wrap(stack: Stack, soft: &[u8], room: impl Fn(u8) -> i64) -> NativeResult {
     let mut left = stack.check_number(1)? as i64;
     let chunk = optional(stack, 2)?;
     let length = number(stack, 3, DEFAULT_LINE_CHARS)?;
-    let Some(chunk) = chunk else {
+    let Some(chunk) = chunk.as_deref() else {
         if left < length {
             stack.push_bytes(soft)
         } else {
@@ -170,9 +172,10 @@ native! {
 
     /// `qp(left[, chunk[, marker]]) -> text, left`: line ends become `marker`.
     fn qp(cx, stack) {
-        let marker = optional(stack, 3)?.unwrap_or(CRLF);
+        let marker = optional(stack, 3)?;
+        let marker = marker.as_deref().unwrap_or(CRLF);
         for part in [optional(stack, 1)?, optional(stack, 2)?].into_iter().flatten() {
-            check_marker(part, marker)?;
+            check_marker(&part, marker)?;
         }
         filter(stack, |input, last| quoted_printable::encode(input, last, marker))
     }
@@ -199,8 +202,9 @@ native! {
     fn eol(cx, stack) {
         let mut last = stack.check_number(1)? as i64;
         let chunk = optional(stack, 2)?;
-        let marker = optional(stack, 3)?.unwrap_or(CRLF);
-        let Some(chunk) = chunk else {
+        let marker = optional(stack, 3)?;
+        let marker = marker.as_deref().unwrap_or(CRLF);
+        let Some(chunk) = chunk.as_deref() else {
             stack.push_nil();
             stack.push_int(0);
             return Ok(Return::Values(2));
@@ -230,7 +234,8 @@ native! {
     /// characters of CRLF the text so far ends with.
     fn dot(cx, stack) {
         let mut seen = stack.check_number(1)? as i64;
-        let Some(chunk) = optional(stack, 2)? else {
+        let chunk = optional(stack, 2)?;
+        let Some(chunk) = chunk.as_deref() else {
             stack.push_nil();
             stack.push_int(2);
             return Ok(Return::Values(2));

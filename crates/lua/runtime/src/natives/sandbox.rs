@@ -186,7 +186,7 @@ native! {
     /// `permits(name) -> boolean`: the program may have that library.
     fn permits(cx, stack) {
         let name = stack.check_bytes(1)?;
-        let name = std::str::from_utf8(name).unwrap_or_default();
+        let name = std::str::from_utf8(&name).unwrap_or_default();
         let embedded = is_library(name.as_bytes()) && is_offered(name, true);
         stack.push_bool(embedded || PERMITTED_NATIVE_MODULES.contains(&name));
         Ok(Return::Values(1))
@@ -195,7 +195,7 @@ native! {
     /// `refuse(name) -> name` of a similar library; nil if there is none. It raises Lua's error instead if the program tests for an
     /// optional module: `pcall` has called `require`, or the function that calls `require`.
     fn refuse(cx, stack) {
-        note_file(cx, FileNote::MissingModule, stack.check_bytes(1)?)?;
+        note_file(cx, FileNote::MissingModule, &stack.check_bytes(1)?)?;
         if stack.is_protecting(2) || stack.is_protecting(3) {
             stack.push_str(&format!("module '{}' not found: not permitted in the sandbox", stack.text(1).unwrap_or_default()));
             return Err(NativeError::OnStack);
@@ -211,9 +211,9 @@ native! {
         let name = stack.check_bytes(1)?;
         let files = cx.extension::<OwnModules>();
         let Some(directory) = files.directory.get() else { return Ok(Return::Values(0)) };
-        let file = std::str::from_utf8(name).ok().and_then(|name| own_file(directory, name));
+        let file = std::str::from_utf8(&name).ok().and_then(|name| own_file(directory, name));
         let Some(file) = file else { return Ok(Return::Values(0)) };
-        if let Err(message) = load_own(stack, directory, &file, &String::from_utf8_lossy(name)) {
+        if let Err(message) = load_own(stack, directory, &file, &String::from_utf8_lossy(&name)) {
             stack.push_nil();
             stack.push_str(&message);
             return Ok(Return::Values(2));
@@ -225,7 +225,7 @@ native! {
     fn native_library(cx, stack) {
         let name = stack.check_bytes(1)?;
         let libraries = &sandbox(cx)?.native;
-        let found = libraries.iter().find(|library| library.name.as_bytes() == name);
+        let found = libraries.iter().find(|library| library.name.as_bytes() == &*name);
         let Some(library) = found else { return Ok(Return::Values(0)) };
         match super::native_library::open(library) {
             Ok(opener) => {
@@ -242,14 +242,14 @@ native! {
 
     /// `chunk(name) -> function`: an embedded library, not yet run.
     fn chunk(cx, stack) {
-        if push_library(stack, stack.check_bytes(1)?)? { Ok(Return::Values(1)) } else { Err("no such library".into()) }
+        if push_library(stack, &stack.check_bytes(1)?)? { Ok(Return::Values(1)) } else { Err("no such library".into()) }
     }
 
     /// `limit(name, reached)`: a limit of files has refused something.
     fn limit(cx, stack) {
         let sandbox = sandbox(cx)?;
         let reached = stack.check_number(2)? as u64;
-        let (limit, allowed) = match stack.check_bytes(1)? {
+        let (limit, allowed) = match &*stack.check_bytes(1)? {
             b"max_size" => ("max_disk_bytes", sandbox.max_disk_bytes),
             b"max_files" => ("max_files", sandbox.max_files.into()),
             b"max_file_descriptors" => ("max_file_descriptors", sandbox.max_file_descriptors.into()),
@@ -278,7 +278,7 @@ native! {
     /// show, goes to the index that the host reads after the instance has ended.
     fn result(cx, stack) {
         let sandbox = sandbox(cx)?;
-        let line = result_index_line(stack.check_bytes(1)?);
+        let line = result_index_line(&stack.check_bytes(1)?);
         let names = cx.extension::<ResultNames>();
         let mut names = names.0.borrow_mut();
         if names.len() < sandbox.max_files as usize && names.insert(line.clone()) {
@@ -294,21 +294,21 @@ native! {
 
     /// `missing(name)`: the program has tried to read a file that doesn't exist.
     fn missing(cx, stack) {
-        note_file(cx, FileNote::MissingFile, stack.check_bytes(1)?)?;
+        note_file(cx, FileNote::MissingFile, &stack.check_bytes(1)?)?;
         Ok(Return::Values(0))
     }
 
     /// `written(name)`: the program has a file of its own outside of `results/`.
     fn written(cx, stack) {
         let name = stack.check_bytes(1)?;
-        let path = sandbox(cx)?.directory.join(format!("pfs_{}", hex::encode(Md5::digest(name))));
-        note_file(cx, FileNote::Written(path), name)?;
+        let path = sandbox(cx)?.directory.join(format!("pfs_{}", hex::encode(Md5::digest(&*name))));
+        note_file(cx, FileNote::Written(path), &name)?;
         Ok(Return::Values(0))
     }
 
     /// `fault(access) -> nil`, or a reason and a code: `access` is "read", "write" or "grow".
     fn fault(cx, stack) {
-        let access = match stack.check_bytes(1)? {
+        let access = match &*stack.check_bytes(1)? {
             b"read" => FileAccess::Read,
             b"write" => FileAccess::Write,
             _ => FileAccess::Grow,
@@ -322,7 +322,8 @@ native! {
     /// `sent(name) -> name, path` of a file that the program was given: its usual spelling, and the real file.
     /// Otherwise nil, and the name of one with the same last part.
     fn sent(cx, stack) {
-        let name = std::str::from_utf8(stack.check_bytes(1)?).unwrap_or_default();
+        let name = stack.check_bytes(1)?;
+        let name = std::str::from_utf8(&name).unwrap_or_default();
         let files = &sandbox(cx)?.sent;
         if let Some((name, path)) = files.find(name) {
             stack.push_str(&name);

@@ -43,7 +43,7 @@ const LIMITS: [(&str, &str); 11] = [
 /// Tells the user of one of the [`LIMITS`], once in a run.
 fn warn_of(cx: &Ctx, stack: Stack, name: &[u8]) {
     let (topic, effect) =
-        LIMITS.iter().find(|(topic, _)| topic.as_bytes() == name).expect("the name of a limit");
+        LIMITS.iter().find(|(topic, _)| topic.as_bytes() == &*name).expect("the name of a limit");
     cx.warn(topic, || {
         let line = stack.line_of_program().map_or(String::new(), |line| format!("{line}: "));
         format!("{line}the instances share one Lua state, so {effect}; use --lua-states separate")
@@ -99,10 +99,10 @@ native! {
     /// `warn(name)` of one of the [`LIMITS`].
     fn warn(cx, stack) {
         let name = stack.check_bytes(1)?;
-        if !LIMITS.iter().any(|(topic, _)| topic.as_bytes() == name) {
+        if !LIMITS.iter().any(|(topic, _)| topic.as_bytes() == &*name) {
             return Err(NativeError::Argument(1, "unknown limit".to_owned()));
         }
-        warn_of(cx, stack, name);
+        warn_of(cx, stack, &name);
         Ok(Return::Values(0))
     }
 
@@ -116,7 +116,7 @@ native! {
 
     /// `collectgarbage(option)`: all instances share the heap, so most options only give a warning and a plausible result.
     fn collectgarbage(cx, stack) {
-        let option = if stack.is_nil(1) { &b"collect"[..] } else { stack.check_bytes(1)? };
+        let option = if stack.is_nil(1) { &b"collect"[..] } else { &stack.check_bytes(1)? };
         let result = match option {
             b"collect" => {
                 if !cx.collect() {

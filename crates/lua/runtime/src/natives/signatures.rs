@@ -72,10 +72,10 @@ native! {
         let signature = stack.bytes(3).unwrap_or_default();
         let is_valid = signer.is_some_and(|position| {
             if cx.driver().is_virtual() {
-                return stand_in(cx, position, &message) == signature;
+                return stand_in(cx, position, &message) == *signature;
             }
             let key = with_key_pair(cx, position, |pair| *pair.public_key());
-            UnparsedPublicKey::new(&ED25519, key).verify(&message, signature).is_ok()
+            UnparsedPublicKey::new(&ED25519, key).verify(&message, &signature).is_ok()
         });
         stack.push_bool(is_valid);
         Ok(Return::Values(1))

@@ -298,7 +298,7 @@ native! {
         };
         // Beyond a century there is no limit either.
         let timeout = seconds.filter(|seconds| *seconds < 3.2e9).map(Duration::from_secs_f64);
-        match stack.bytes(3) {
+        match stack.bytes(3).as_deref() {
             None if stack.is_nil(3) => sock.timeout.set(timeout),
             Some(mode) if mode.starts_with(b"b") => sock.timeout.set(timeout),
             Some(mode) if mode.starts_with(b"t") || mode.starts_with(b"r") => sock.total_timeout.set(timeout),

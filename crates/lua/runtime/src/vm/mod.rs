@@ -33,7 +33,7 @@ pub(crate) use loading::package::{known_module, push_package, search_shipped};
 pub(crate) use partial_job::PARTIAL_JOB;
 pub use raw::addresses::{NESTED_ZONE_BYTES, Zones, nested_zones};
 pub use raw::native::{NativeError, NativeResult, Return, enter, finalise, request_mark};
-pub use raw::stack::{GLOBALS, LuaType, NativeFunction, REGISTRY, Stack, State, upvalue};
+pub use raw::stack::{GLOBALS, LuaBytes, LuaType, NativeFunction, REGISTRY, Stack, State, upvalue};
 pub use reporting::counters::{WorkerTotals, add};
 pub use running::conditions::FileAccess;
 pub use running::requests::{DeadlineResult, Interest, Request, SocketHandler, ThreadEnd, ThreadOutcome};

@@ -31,7 +31,7 @@ pub(super) fn complete_job(stack: Stack, index: i32) {
     let (index, top) = (stack.absolute(index), stack.top());
     if stack.reserve(2)
         && stack.meta_field(index, c"__metatable")
-        && stack.bytes(-1) == Some(PARTIAL_JOB.as_bytes())
+        && stack.bytes(-1).as_deref() == Some(PARTIAL_JOB.as_bytes())
     {
         stack.field(index, c"nodes");
     }

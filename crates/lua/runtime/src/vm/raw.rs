@@ -16,7 +16,8 @@
 //! # Upgrading LuaJIT
 //!
 //! 1. Change `luajit-src` in the workspace's `Cargo.toml`, and `VERSION` in `crates/lua/luajit/build.rs`.
-//! 2. Compare these sources of both versions, and follow their changes:
+//! 2. Build. Constants come from LuaJIT's headers, and the build fails if a field has moved. It can't notice a change of
+//!    meaning, so compare these sources of both versions:
 //!
 //!    | LuaJIT | here |
 //!    |---|---|
@@ -26,7 +27,7 @@
 //!    | `lj_dispatch.c` | `crates/lua/luajit/instruction_hook.h` |
 //!    | `lj_prng.c` | `natives/lists/random.rs` |
 //!
-//! 3. Run `scripts/check` and `scripts/check full`. Their LuaJIT has its assertions. They compare direct reads with the C
+//! 3. Run `scripts/check assertions full`. These steps switch on LuaJIT's assertions, compare direct reads with the C
 //!    interface, run memcheck, and replay the recordings of releases.
 
 pub(super) mod addresses;

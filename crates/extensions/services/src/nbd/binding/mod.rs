@@ -98,7 +98,7 @@ fn flag(stack: Stack, index: i32, key: &CStr) -> bool {
 
 fn bytes_field(stack: Stack, index: i32, key: &CStr) -> Option<Vec<u8>> {
     stack.field(index, key);
-    let bytes = stack.bytes(-1).map(<[u8]>::to_vec);
+    let bytes = stack.bytes(-1).as_deref().map(<[u8]>::to_vec);
     stack.pop(1);
     bytes
 }
@@ -140,7 +140,7 @@ native! {
     /// takes the socket over.
     fn session(cx, stack) {
         let sock = sock_at(stack, 1).cloned().ok_or_else(|| stack.wrong_type(1, "socket"))?;
-        let tls = match stack.bytes(3) {
+        let tls = match stack.bytes(3).as_deref() {
             Some(b"allowed") => Tls::Allowed,
             Some(b"required") => Tls::Required,
             _ => Tls::Off,
@@ -225,7 +225,7 @@ native! {
         let number = stack.check_number(2)? as usize;
         let ticket = connection.tickets.borrow().get(number).copied();
         let ticket = ticket.ok_or_else(|| NativeError::Argument(2, "no such request".to_owned()))?;
-        if !connection.session.borrow_mut().reply_read(ticket, data) {
+        if !connection.session.borrow_mut().reply_read(ticket, &data) {
             stack.push_bool(false);
             stack.push_str("returned string length < count bytes");
             return Ok(Return::Values(2));
@@ -311,7 +311,7 @@ native! {
     /// `lua53(source) -> source, changed`: replaces Lua 5.3's operators by calls of the functions named in
     /// [`splay_compat::lua53`].
     fn lua53(cx, stack) {
-        let source = stack.check_bytes(1)?;
+        let source = &*stack.check_bytes(1)?;
         let prepared = splay_compat::lua53::rewrite(source, splay_compat::lua53::Scope::Bits);
         stack.push_bytes(&prepared);
         stack.push_bool(matches!(prepared, std::borrow::Cow::Owned(_)));

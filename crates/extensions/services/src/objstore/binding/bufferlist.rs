@@ -111,7 +111,7 @@ nested! {
         if stack.kind(2) != LuaType::String {
             return Err(stack.wrong_type(2, "string"));
         }
-        let bytes = stack.check_bytes(2)?;
+        let bytes = &*stack.check_bytes(2)?;
         append(meter, stack, list, bytes, bytes.len())?;
         Ok(Return::Values(0))
     }

@@ -359,8 +359,8 @@ native! {
     fn exec(cx, stack) {
         let store_object = store_object(stack)?;
         let mut opened = store_object.opened()?;
-        let (oid, class) = (stack.check_bytes(2)?, stack.check_bytes(3)?);
-        let (method, input) = (stack.check_bytes(4)?, stack.check_bytes(5)?);
+        let (oid, class) = (&*stack.check_bytes(2)?, &*stack.check_bytes(3)?);
+        let (method, input) = (&*stack.check_bytes(4)?, &*stack.check_bytes(5)?);
         let ship = stack.truth(6);
         let mut outcome = call(cx, &store_object, &opened, oid, [class, method, input])?;
         let mut changes = None;
@@ -407,7 +407,7 @@ native! {
     /// `install(store, name, script)` installs a class; nil removes it.
     fn install(cx, stack) {
         let store_object = store_object(stack)?;
-        let name = stack.check_bytes(2)?;
+        let name = &*stack.check_bytes(2)?;
         if !is_name(name) || name == b"lua" {
             let name = String::from_utf8_lossy(name);
             return refuse(stack, &format!("`{name}` cannot be the name of a class"), Errno::EINVAL);
@@ -417,7 +417,7 @@ native! {
             stack.push_bool(gone);
             return Ok(Return::Values(1));
         }
-        let source = stack.check_bytes(3)?;
+        let source = &*stack.check_bytes(3)?;
         let shown = String::from_utf8_lossy(name);
         let chunk = crate::objstore::nested::Chunk::new(source);
         if let Err(message) = splay_runtime::vm::compile_in_new_state(&format!("={shown}"), &chunk.text) {
@@ -446,7 +446,7 @@ native! {
     fn apply(cx, stack) {
         let store_object = store_object(stack)?;
         let mut opened = store_object.opened()?;
-        let applied = opened.store.apply(stack.check_bytes(2)?, stack.truth(3));
+        let applied = opened.store.apply(&stack.check_bytes(2)?, stack.truth(3));
         let error = match applied {
             Ok(applied) => {
                 stack.push_str(if applied == Applied::Done { "done" } else { "known" });
@@ -472,7 +472,7 @@ native! {
     /// `whole(store, oid) -> changes`, or nil if there never was such an object.
     fn whole(cx, stack) {
         let store_object = store_object(stack)?;
-        match store_object.opened()?.store.whole(stack.check_bytes(2)?) {
+        match store_object.opened()?.store.whole(&stack.check_bytes(2)?) {
             Some(changes) => stack.push_bytes(&changes),
             None => stack.push_nil(),
         }
@@ -482,7 +482,7 @@ native! {
     /// `version(store, oid) -> integer`
     fn version(cx, stack) {
         let store_object = store_object(stack)?;
-        let version = store_object.opened()?.store.version(stack.check_bytes(2)?);
+        let version = store_object.opened()?.store.version(&stack.check_bytes(2)?);
         stack.push_int(version as i64);
         Ok(Return::Values(1))
     }
@@ -505,7 +505,7 @@ native! {
         let store_object = store_object(stack)?;
         let opened = store_object.opened()?;
         let max = stack.check_number(3)?.clamp(0.0, 1e9) as usize;
-        let names = opened.store.names(stack.check_bytes(2)?, max);
+        let names = opened.store.names(&stack.check_bytes(2)?, max);
         stack.new_table(names.len() as i32, 0);
         for (index, name) in (1..).zip(names) {
             stack.push_bytes(name);
@@ -555,7 +555,7 @@ native! {
 
     /// `encode_bufferlist(script, handler, input) -> string` for the method `eval_bufferlist`.
     fn encode_bufferlist(cx, stack) {
-        let part = |index| stack.check_bytes(index).map(<[u8]>::to_vec);
+        let part = |index| stack.check_bytes(index).map(|part| part.to_vec());
         let request = Request { script: part(1)?, handler: part(2)?, input: part(3)? };
         stack.push_bytes(&request.to_bufferlist());
         Ok(Return::Values(1))

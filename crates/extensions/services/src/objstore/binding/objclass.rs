@@ -124,7 +124,7 @@ nested! {
             }
             match stack.kind(index) {
                 LuaType::Boolean => text.extend_from_slice(if stack.truth(index) { b"true" } else { b"false" }),
-                _ => match stack.bytes(index) {
+                _ => match stack.bytes(index).as_deref() {
                     Some(bytes) => {
                         copied(meter, bytes.len())?;
                         text.extend_from_slice(bytes);
@@ -203,7 +203,7 @@ nested! {
 
     /// `getxattr(name) -> bufferlist`
     fn getxattr(meter, stack) {
-        let name = stack.check_bytes(1)?;
+        let name = &*stack.check_bytes(1)?;
         let transaction = run(meter).transaction();
         let value = outcome(meter, stack, transaction.xattr(name))?;
         bufferlist::push(meter, stack, value, &[])?;
@@ -220,7 +220,7 @@ nested! {
 
     /// `setxattr(name, bufferlist) -> bufferlist`: its last argument, as RADOS has it.
     fn setxattr(meter, stack) {
-        let (name, value) = (stack.check_bytes(1)?, bufferlist::check_bytes(stack, 2)?);
+        let (name, value) = (&*stack.check_bytes(1)?, bufferlist::check_bytes(stack, 2)?);
         copied(meter, value.len())?;
         let result = run(meter).transaction().set_xattr(name, value);
         outcome(meter, stack, result)?;
@@ -230,7 +230,7 @@ nested! {
 
     /// `map_get_val(key) -> bufferlist`
     fn map_get_val(meter, stack) {
-        let key = stack.check_bytes(1)?;
+        let key = &*stack.check_bytes(1)?;
         let transaction = run(meter).transaction();
         let value = outcome(meter, stack, transaction.value(key))?;
         bufferlist::push(meter, stack, value, &[])?;
@@ -239,7 +239,7 @@ nested! {
 
     /// `map_set_val(key, bufferlist)`
     fn map_set_val(meter, stack) {
-        let (key, value) = (stack.check_bytes(1)?, bufferlist::check_bytes(stack, 2)?);
+        let (key, value) = (&*stack.check_bytes(1)?, bufferlist::check_bytes(stack, 2)?);
         copied(meter, value.len())?;
         let result = run(meter).transaction().set_value(key, value);
         outcome(meter, stack, result)?;
@@ -273,9 +273,8 @@ nested! {
             entries.push((key, value));
             stack.pop(2);
         }
-        // The strings are in the table, which is on the stack.
         for (key, value) in entries {
-            let result = run(meter).transaction().set_value(&key, value);
+            let result = run(meter).transaction().set_value(&key, &value);
             outcome(meter, stack, result)?;
         }
         Ok(Return::Values(0))
@@ -283,7 +282,7 @@ nested! {
 
     /// `map_get_keys(after, max) -> { key = true }`
     fn map_get_keys(meter, stack) {
-        let (after, max) = (stack.check_bytes(1)?, check_count(stack, 2)?);
+        let (after, max) = (&*stack.check_bytes(1)?, check_count(stack, 2)?);
         let transaction = run(meter).transaction();
         let found = transaction.entries(after, b"", max);
         stack.new_table(0, found.len().min(1000) as i32);
@@ -298,7 +297,7 @@ nested! {
 
     /// `map_get_vals(after, prefix, max) -> { key = bufferlist }`
     fn map_get_vals(meter, stack) {
-        let (after, prefix, max) = (stack.check_bytes(1)?, stack.check_bytes(2)?, check_count(stack, 3)?);
+        let (after, prefix, max) = (&*stack.check_bytes(1)?, &*stack.check_bytes(2)?, check_count(stack, 3)?);
         let transaction = run(meter).transaction();
         let found = transaction.entries(after, prefix, max);
         push_entries(meter, stack, &found)?;
@@ -307,7 +306,7 @@ nested! {
 
     /// `map_remove_key(key)`
     fn map_remove_key(meter, stack) {
-        let result = run(meter).transaction().remove_key(stack.check_bytes(1)?);
+        let result = run(meter).transaction().remove_key(&stack.check_bytes(1)?);
         outcome(meter, stack, result)?;
         Ok(Return::Values(0))
     }

@@ -63,7 +63,7 @@ fn operate(
 ) -> NativeResult {
     let store_object = store_object(stack)?;
     let mut opened = store_object.opened()?;
-    let oid = stack.check_bytes(2)?;
+    let oid = &*stack.check_bytes(2)?;
     let wall = cx.driver().wall();
     let mut transaction = opened.store.begin(oid, wall);
     let answer = body(&mut transaction);
@@ -159,18 +159,18 @@ native! {
     /// `write(store, oid, offset, data [, ship])`
     fn write(cx, stack) {
         operate(cx, stack, 5, |transaction| {
-            done(transaction.write(integer(stack, 3)?, stack.check_bytes(4)?))
+            done(transaction.write(integer(stack, 3)?, &stack.check_bytes(4)?))
         })
     }
 
     /// `write_full(store, oid, data [, ship])`
     fn write_full(cx, stack) {
-        operate(cx, stack, 4, |transaction| done(transaction.write_full(stack.check_bytes(3)?)))
+        operate(cx, stack, 4, |transaction| done(transaction.write_full(&stack.check_bytes(3)?)))
     }
 
     /// `append(store, oid, data [, ship])`
     fn append(cx, stack) {
-        operate(cx, stack, 4, |transaction| done(transaction.append(stack.check_bytes(3)?)))
+        operate(cx, stack, 4, |transaction| done(transaction.append(&stack.check_bytes(3)?)))
     }
 
     /// `truncate(store, oid, size [, ship])`
@@ -180,7 +180,7 @@ native! {
 
     /// `getxattr(store, oid, name) -> string`
     fn getxattr(cx, stack) {
-        operate(cx, stack, 0, |transaction| push(stack, transaction.xattr(stack.check_bytes(3)?)?))
+        operate(cx, stack, 0, |transaction| push(stack, transaction.xattr(&stack.check_bytes(3)?)?))
     }
 
     /// `getxattrs(store, oid) -> { name = string }`
@@ -191,31 +191,31 @@ native! {
     /// `setxattr(store, oid, name, value [, ship])`
     fn setxattr(cx, stack) {
         operate(cx, stack, 5, |transaction| {
-            done(transaction.set_xattr(stack.check_bytes(3)?, stack.check_bytes(4)?))
+            done(transaction.set_xattr(&stack.check_bytes(3)?, &stack.check_bytes(4)?))
         })
     }
 
     /// `rmxattr(store, oid, name [, ship])`
     fn rmxattr(cx, stack) {
-        operate(cx, stack, 4, |transaction| done(transaction.remove_xattr(stack.check_bytes(3)?)))
+        operate(cx, stack, 4, |transaction| done(transaction.remove_xattr(&stack.check_bytes(3)?)))
     }
 
     /// `map_get_val(store, oid, key) -> string`
     fn map_get_val(cx, stack) {
-        operate(cx, stack, 0, |transaction| push(stack, transaction.value(stack.check_bytes(3)?)?))
+        operate(cx, stack, 0, |transaction| push(stack, transaction.value(&stack.check_bytes(3)?)?))
     }
 
     /// `map_set_val(store, oid, key, value [, ship])`
     fn map_set_val(cx, stack) {
         operate(cx, stack, 5, |transaction| {
-            done(transaction.set_value(stack.check_bytes(3)?, stack.check_bytes(4)?))
+            done(transaction.set_value(&stack.check_bytes(3)?, &stack.check_bytes(4)?))
         })
     }
 
     /// `map_get_keys(store, oid, after, max) -> { key ... }` in order
     fn map_get_keys(cx, stack) {
         operate(cx, stack, 0, |transaction| {
-            let found = transaction.entries(stack.check_bytes(3)?, b"", count(stack, 4)?);
+            let found = transaction.entries(&stack.check_bytes(3)?, b"", count(stack, 4)?);
             stack.new_table(found.len() as i32, 0);
             for (index, (key, _)) in (1..).zip(found) {
                 stack.push_bytes(key);
@@ -228,14 +228,14 @@ native! {
     /// `map_get_vals(store, oid, after, prefix, max) -> { key = string }`
     fn map_get_vals(cx, stack) {
         operate(cx, stack, 0, |transaction| {
-            let (after, prefix) = (stack.check_bytes(3)?, stack.check_bytes(4)?);
+            let (after, prefix) = (&*stack.check_bytes(3)?, &*stack.check_bytes(4)?);
             push_map(stack, &transaction.entries(after, prefix, count(stack, 5)?))
         })
     }
 
     /// `map_remove_key(store, oid, key [, ship])`
     fn map_remove_key(cx, stack) {
-        operate(cx, stack, 4, |transaction| done(transaction.remove_key(stack.check_bytes(3)?)))
+        operate(cx, stack, 4, |transaction| done(transaction.remove_key(&stack.check_bytes(3)?)))
     }
 
     /// `map_clear(store, oid [, ship])`
@@ -250,6 +250,6 @@ native! {
 
     /// `map_write_header(store, oid, header [, ship])`
     fn map_write_header(cx, stack) {
-        operate(cx, stack, 4, |transaction| done(transaction.set_header(stack.check_bytes(3)?)))
+        operate(cx, stack, 4, |transaction| done(transaction.set_header(&stack.check_bytes(3)?)))
     }
 }

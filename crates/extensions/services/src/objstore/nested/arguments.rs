@@ -60,7 +60,8 @@ fn convert_list(stack: Stack, index: i32) {
 /// Converts the arguments of `string.format`, which prints all 64 bits of a box as an integer.
 fn convert_format(stack: Stack) -> Result<(), String> {
     unbox(stack, 1);
-    let mut format = stack.bytes(1).unwrap_or_default().iter();
+    let format = stack.bytes(1).unwrap_or_default();
+    let mut format = format.iter();
     let mut index = 1;
     while index < stack.top() && format.any(|byte| *byte == b'%') {
         let Some(conversion) = format.find(|byte| byte.is_ascii_alphabetic() || **byte == b'%') else {
@@ -88,7 +89,7 @@ nested! {
     /// `convert(signature, ...) -> ...`
     pub(super) fn convert(meter, stack) {
         // The wrapper keeps the string alive.
-        let signature = stack.check_bytes(1)?;
+        let signature = &*stack.check_bytes(1)?;
         stack.remove(1);
         let count = stack.top();
         for index in 1..=count {

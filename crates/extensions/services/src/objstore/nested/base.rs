@@ -123,7 +123,7 @@ nested! {
     fn load(meter, stack) {
         let mut pieces;
         let source: &[u8] = match stack.kind(1) {
-            LuaType::String => stack.check_bytes(1)?,
+            LuaType::String => &stack.check_bytes(1)?,
             _ => {
                 stack.check_function(1)?;
                 pieces = Vec::new();
@@ -146,7 +146,7 @@ nested! {
                         break;
                     }
                     meter.charge(piece.len())?;
-                    pieces.extend_from_slice(piece);
+                    pieces.extend_from_slice(&piece);
                     if pieces.len() > meter.memory_bytes() {
                         return Err(meter.out_of_memory());
                     }
@@ -160,7 +160,8 @@ nested! {
             LuaType::None | LuaType::Nil => b"=(load)".to_vec(),
             _ => stack.check_bytes(2)?.to_vec(),
         };
-        let mode = stack.bytes(3).unwrap_or(b"bt");
+        let mode = stack.bytes(3);
+        let mode = mode.as_deref().unwrap_or(b"bt");
         let refused = if source.first() == Some(&BYTECODE) {
             Some("attempt to load a binary chunk")
         } else if !mode.contains(&b't') {
@@ -196,7 +197,7 @@ nested! {
     /// `collectgarbage(what)`: "collect" (also "step") and "count"; anything else does nothing.
     fn collect(meter, stack) {
         let used = meter.account().used();
-        let what = if stack.is_nil(1) { &b"collect"[..] } else { stack.check_bytes(1)? };
+        let what = if stack.is_nil(1) { &b"collect"[..] } else { &stack.check_bytes(1)? };
         match what {
             b"count" => stack.push_number(used as f64 / 1024.0),
             b"collect" | b"step" => {
@@ -223,7 +224,7 @@ nested! {
             stack.push_display(index);
             let shown = stack.bytes(-1).ok_or("'tostring' must return a string to 'print'")?;
             meter.charge(shown.len() / 16)?;
-            line.extend_from_slice(shown);
+            line.extend_from_slice(&shown);
             stack.pop(1);
         }
         (meter.print.get())(meter, &line);

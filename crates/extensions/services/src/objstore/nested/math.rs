@@ -157,7 +157,7 @@ nested! {
             return Err(NativeError::Argument(2, "base out of range".to_owned()));
         }
         unbox(stack, 1);
-        optional(stack, integer_in_base(stack.check_bytes(1)?, base).map(Integer))
+        optional(stack, integer_in_base(&stack.check_bytes(1)?, base).map(Integer))
     }
 
     /// `type(value) -> name`

@@ -92,7 +92,7 @@ fn start(stack: Stack, length: usize) -> Result<usize, NativeError> {
 }
 
 fn find_or_match(meter: &Meter, stack: Stack, find: bool) -> NativeResult {
-    let (text, pattern) = (stack.check_bytes(1)?, stack.check_bytes(2)?);
+    let (text, pattern) = (&*stack.check_bytes(1)?, &*stack.check_bytes(2)?);
     let from = start(stack, text.len())?;
     if find && (stack.truth(4) || !pattern.iter().any(|byte| SPECIAL.contains(byte))) {
         meter.charge((text.len() - from) / 16 + pattern.len() / 16)?;
@@ -135,7 +135,7 @@ fn replacement(
 ) -> Result<(), NativeError> {
     match stack.kind(3) {
         LuaType::String | LuaType::Number => {
-            let template = stack.check_bytes(3)?;
+            let template = &*stack.check_bytes(3)?;
             let mut bytes = template.iter();
             while let Some(&byte) = bytes.next() {
                 if byte != b'%' {
@@ -179,7 +179,7 @@ fn replacement(
         made.extend_from_slice(&text[from..to]);
     } else {
         let kind = stack.type_name(-1);
-        match stack.bytes(-1) {
+        match stack.bytes(-1).as_deref() {
             Some(bytes) => made.extend_from_slice(bytes),
             None => return Err(format!("invalid replacement value (a {kind})").into()),
         }
@@ -203,7 +203,7 @@ nested! {
     fn gmatch_next(meter, stack) {
         let (text, pattern, place) =
             (upvalue(1), upvalue(2), upvalue(3));
-        let (text, pattern) = (stack.check_bytes(text)?, stack.check_bytes(pattern)?);
+        let (text, pattern) = (&*stack.check_bytes(text)?, &*stack.check_bytes(pattern)?);
         let from = stack.check_number(place)? as usize;
         if from > text.len() {
             return Ok(Return::Values(0));
@@ -228,7 +228,7 @@ nested! {
 
     /// `gsub(s, pattern, replacement [, n]) -> string, count`
     fn gsub(meter, stack) {
-        let (text, pattern) = (stack.check_bytes(1)?, stack.check_bytes(2)?);
+        let (text, pattern) = (&*stack.check_bytes(1)?, &*stack.check_bytes(2)?);
         if !matches!(stack.kind(3), LuaType::String | LuaType::Number | LuaType::Table | LuaType::Function) {
             return Err(stack.wrong_type(3, "string/function/table"));
         }

@@ -146,7 +146,7 @@ impl Encoder<'_> {
         // SAFETY: the state is live.
         let stack = unsafe { Stack::from_raw(self.l) };
         match stack.kind(index) {
-            LuaType::String => write_string(self.out, stack.bytes(index).unwrap_or_default()),
+            LuaType::String => write_string(self.out, &stack.bytes(index).unwrap_or_default()),
             LuaType::Number => write_number(self.out, stack.number(index).unwrap_or_default()),
             // SAFETY: there is a table at `index`.
             LuaType::Table => return unsafe { self.table(index, depth) },
@@ -294,9 +294,9 @@ impl Encoder<'_> {
             match ffi::lua_type(self.l, -2) {
                 ffi::LUA_TSTRING => {
                     let bytes = Stack::from_raw(self.l).bytes(-2).unwrap_or_default();
-                    write_string(self.out, bytes);
+                    write_string(self.out, &bytes);
                     text = self.out.len() - bytes.len();
-                    (Class::String, rank(bytes))
+                    (Class::String, rank(&bytes))
                 }
                 ffi::LUA_TNUMBER => {
                     let number = ffi::lua_tonumber(self.l, -2);

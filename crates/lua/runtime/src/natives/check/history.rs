@@ -53,7 +53,7 @@ native! {
     /// `ended(history, model, number, name, "ok", ...)`, or `"fail"`, or `"info"`: the operation has ended.
     pub(super) fn ended(cx, stack) {
         let (history, model, number) = (text(stack, 1)?, model(stack, 2)?, stack.check_number(3)? as u64);
-        let phase = match stack.check_bytes(5)? {
+        let phase = match &*stack.check_bytes(5)? {
             b"ok" => {
                 let results = values(stack, 6)?;
                 model.accepts_result(&text(stack, 4)?, &results).map_err(|error| error.to_string())?;

@@ -53,7 +53,7 @@ fn whole(stack: Stack, index: i32) -> Option<u64> {
 /// An identifier and the number of its digits, 0 for a number.
 fn identifier(stack: Stack, index: i32) -> Option<(Id, usize)> {
     match stack.kind(index) {
-        LuaType::String => stack.bytes(index).and_then(|text| Some((Id::parse(text)?, text.len()))),
+        LuaType::String => stack.bytes(index).and_then(|text| Some((Id::parse(&text)?, text.len()))),
         _ => whole(stack, index).map(|number| (Id::of_number(number), 0)),
     }
 }
@@ -126,13 +126,8 @@ fn find_closest(stack: Stack) -> Option<Vec<i32>> {
     least(far, count)
 }
 
-/// The text of a name at `index`, which Lua may convert in place.
-fn name<'a>(stack: Stack<'a>, index: i32) -> Option<&'a [u8]> {
-    matches!(stack.kind(index), LuaType::String | LuaType::Number).then(|| stack.bytes(index)).flatten()
-}
-
 fn find_keepers(stack: Stack) -> Option<Vec<i32>> {
-    let (key, count) = (name(stack, 2)?, count(stack, 3)?);
+    let (key, count) = (stack.bytes(2)?, count(stack, 3)?);
     if stack.kind(1) != LuaType::Table {
         return None;
     }
@@ -142,9 +137,9 @@ fn find_keepers(stack: Stack) -> Option<Vec<i32>> {
     for index in 1..=stack.raw_len(1) as i32 {
         stack.raw_get_index(1, index);
         text.clear();
-        text.extend_from_slice(name(stack, 4)?);
+        text.extend_from_slice(&stack.bytes(4)?);
         text.push(b'/');
-        text.extend_from_slice(key);
+        text.extend_from_slice(&key);
         straws.push((!digest(&text), index)); // the longest first
         stack.set_top(3);
     }
@@ -154,7 +149,7 @@ fn find_keepers(stack: Stack) -> Option<Vec<i32>> {
 native! {
     /// `sha1(text) -> digest` in hexadecimal digits.
     fn sha1(cx, stack) {
-        let digest = Sha1::digest(stack.check_bytes(1)?);
+        let digest = Sha1::digest(&*stack.check_bytes(1)?);
         stack.push_str(&hex::encode(digest));
         Ok(Return::Values(1))
     }
@@ -194,7 +189,7 @@ native! {
         let mut names = Vec::with_capacity(length);
         for index in 1..=length as i32 {
             stack.raw_get_index(1, index);
-            let Some(name) = name(stack, 3) else {
+            let Some(name) = stack.bytes(3) else {
                 return Err(NativeError::Argument(1, format!("name {index} is a {}", stack.type_name(3))));
             };
             names.push(name.to_vec());
@@ -213,7 +208,7 @@ native! {
         let rings = cx.extension::<Rings>();
         let ring = whole(stack, 4).and_then(|number| rings.0.borrow().get(number as usize - 1).cloned());
         let ring = ring.ok_or_else(|| stack.wrong_type(4, "ring"))?;
-        let found = ring.from(key, count).into_iter().map(|name| name as i32 + 1).collect();
+        let found = ring.from(&key, count).into_iter().map(|name| name as i32 + 1).collect();
         give(stack, Some(found))
     }
 }

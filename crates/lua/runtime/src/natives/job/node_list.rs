@@ -227,7 +227,8 @@ fn complete(stack: Stack) {
 /// For an `__index` of the job table: pushes a value that serves the caller as well as the field, without the whole list. Returns
 /// false if there is none.
 pub(crate) fn push_cheap_list(cx: &Ctx, stack: Stack) -> bool {
-    let Some(name @ (b"nodes" | b"get_live_nodes")) = stack.bytes(2) else { return false };
+    let key = stack.bytes(2);
+    let Some(name @ (b"nodes" | b"get_live_nodes")) = key.as_deref() else { return false };
     // SAFETY: a native function runs on this stack.
     match unsafe { use_of_field(stack.raw()) } {
         FieldUse::Element if name == b"nodes" => ListView::Initial.push(cx, stack),
@@ -243,7 +244,7 @@ native! {
     fn missing_field(cx, stack) {
         stack.check_table(1)?;
         stack.set_top(2);
-        match stack.bytes(2) {
+        match stack.bytes(2).as_deref() {
             _ if push_cheap_list(cx, stack) => {}
             Some(b"nodes") => {
                 ListView::Initial.push_whole(cx, stack);
@@ -263,7 +264,7 @@ native! {
         stack.set_top(3);
         // Reading a number as bytes would turn the key into a string.
         let name = if stack.kind(2) == LuaType::String { stack.bytes(2) } else { None };
-        match name {
+        match name.as_deref() {
             Some(b"nodes") => {
                 stack.push_value(3);
                 complete(stack);

@@ -16,7 +16,7 @@ impl Encoder<'_> {
     pub fn value(&mut self, index: i32, depth: usize) -> Result<(), String> {
         let stack = self.stack;
         match stack.kind(index) {
-            LuaType::String => self.string(stack.bytes(index).unwrap_or_default()),
+            LuaType::String => self.string(&stack.bytes(index).unwrap_or_default()),
             LuaType::Number => self.number(stack.number(index).unwrap_or_default())?,
             LuaType::Boolean if stack.truth(index) => self.out.extend_from_slice(b"true"),
             LuaType::Boolean => self.out.extend_from_slice(b"false"),
@@ -101,7 +101,7 @@ impl Encoder<'_> {
                     self.number(stack.number(-2).unwrap_or_default())?;
                     self.out.push(b'"');
                 }
-                LuaType::String => self.string(stack.bytes(-2).unwrap_or_default()),
+                LuaType::String => self.string(&stack.bytes(-2).unwrap_or_default()),
                 _ => return Err(refused(stack.type_name(-2), "table key must be a number or string")),
             }
             self.out.push(b':');

@@ -145,7 +145,7 @@ fn number_setting(stack: Stack, index: i32, least: f64, most: f64, now: f64) -> 
 
 /// Reads an optional boolean for a setting. `"on"` and `"off"` are accepted as well.
 fn boolean_setting(stack: Stack, index: i32, now: bool) -> Result<bool, NativeError> {
-    Ok(match stack.bytes(index) {
+    Ok(match stack.bytes(index).as_deref() {
         _ if stack.is_nil(index) => now,
         Some(b"on") => true,
         Some(b"off") => false,
@@ -206,7 +206,8 @@ native! {
     fn decode(cx, stack) {
         let settings = *settings(stack);
         one_argument(stack)?;
-        let mut decoder = decode::Decoder::new(stack, stack.check_bytes(1)?, &settings, true);
+        let text = stack.check_bytes(1)?;
+        let mut decoder = decode::Decoder::new(stack, &text, &settings, true);
         match decoder.document() {
             Ok(()) => Ok(Return::Values(1)),
             Err(message) => fail(stack, settings.safe, message),
@@ -218,7 +219,7 @@ native! {
         let text = stack.check_bytes(1)?;
         let start = stack.number(2).unwrap_or(1.0).max(1.0) as usize - 1;
         let settings = JsonSettings::new(false);
-        let mut decoder = decode::Decoder::new(stack, text, &settings, false);
+        let mut decoder = decode::Decoder::new(stack, &text, &settings, false);
         match decoder.value_at(start) {
             Ok(end) => {
                 stack.push_int(end as i64 + 1);
@@ -284,7 +285,7 @@ native! {
     fn encode_invalid_numbers(cx, stack) {
         let settings = settings(stack);
         at_most(stack, 1)?;
-        if stack.bytes(1) == Some(b"null") {
+        if stack.bytes(1).as_deref() == Some(b"null") {
             settings.encode_invalid_numbers = InvalidNumbers::Null;
         } else if !stack.is_nil(1) {
             settings.encode_invalid_numbers = if boolean_setting(stack, 1, false)? {

@@ -14,7 +14,7 @@ use crate::natives::rpc::spans;
 use crate::natives::socket::{LONG_BYTES, send_parts, sock_at};
 use crate::vm::raw::node_value::Origin;
 use crate::vm::reporting::traffic::Dequeued;
-use crate::vm::{LuaType, NativeError, Return, Stack};
+use crate::vm::{LuaBytes, LuaType, NativeError, Return, Stack};
 
 /// Largest message on a reliable link.
 pub(super) const MAX_FRAME_BYTES: usize = 16 << 20;
@@ -55,19 +55,22 @@ fn push_frame(stack: Stack, message: &[u8]) {
     }
 }
 
-/// The parts of the frame at an index. They live as long as the frame is on the stack and unchanged.
-fn parts_at<'a>(stack: Stack<'a>, index: i32) -> Result<SmallVec<[&'a [u8]; 3]>, NativeError> {
+/// The parts of the frame at an index.
+fn parts_at<'a>(stack: Stack<'a>, index: i32) -> Result<SmallVec<[LuaBytes<'a>; 3]>, NativeError> {
     if stack.kind(index) != LuaType::Table {
         return Ok([stack.check_bytes(index)?].into_iter().collect());
     }
     let part = |number| {
         stack.raw_get_index(index, number);
-        // A number would be converted to a string that the table doesn't keep alive.
         let bytes = (stack.kind(-1) == LuaType::String).then(|| stack.bytes(-1)).flatten();
         stack.pop(1);
         bytes.ok_or_else(|| stack.wrong_type(index, "frame"))
     };
     (1..=stack.raw_len(index).max(1) as i32).map(part).collect()
+}
+
+fn slices<'a>(parts: &'a [LuaBytes]) -> SmallVec<[&'a [u8]; 3]> {
+    parts.iter().map(|part| &**part).collect()
 }
 
 native! {
@@ -87,7 +90,7 @@ native! {
     /// `sender(message) -> node, reads_too`: decodes a greeting.
     pub(super) fn sender(_cx, stack) {
         let message = stack.check_bytes(1)?;
-        let mut reader = Reader::new(message);
+        let mut reader = Reader::new(&message);
         let is_node = match (reader.header(), reader.token()) {
             (Ok((b"_link", 1)), Ok(Token::Node(address))) => stack.push_node(address, Origin::Peer).is_ok(),
             _ => false,
@@ -99,13 +102,14 @@ native! {
     /// `count_frame(node, frame[, fate]) -> bytes`: counts it as it enters the queue of a link, or as it leaves that as
     /// "written", "dropped" or "withdrawn".
     pub(super) fn count_frame(cx, stack) {
-        let (to, mut parts) = (check_address(stack, 1)?, parts_at(stack, 2)?);
+        let (to, parts) = (check_address(stack, 1)?, parts_at(stack, 2)?);
+        let mut parts = slices(&parts);
         let length = |parts: &[&[u8]]| parts.iter().map(|part| part.len()).sum::<usize>();
         let frame_bytes = length(&parts);
         parts[0] = llenc::unframed(parts[0]);
         let name = message_kind::of(parts[0]).ok_or_else(|| stack.wrong_type(2, "frame"))?;
         let (kind, bytes) = (cx.totals.kinds.borrow_mut().of_program(name.as_bytes())?, length(&parts));
-        match stack.bytes(3) {
+        match stack.bytes(3).as_deref() {
             None => {
                 cx.count_queued(kind, bytes);
                 cx.totals.kinds.borrow_mut().count_on_link(kind);
@@ -121,7 +125,7 @@ native! {
 
     /// `write(connection, frame)`: like the connection's `send`.
     pub(super) fn write(cx, stack) {
-        send_parts(cx, stack, &parts_at(stack, 2)?, 0)
+        send_parts(cx, stack, &slices(&parts_at(stack, 2)?), 0)
     }
 
     /// `is_acknowledged(connection) -> boolean`: whether the peer's machine has everything that was written.
@@ -134,7 +138,7 @@ native! {
     /// `deliver(node, message)`: starts a thread with the handler of a message from that node.
     pub(super) fn deliver(cx, stack) {
         let (from, message) = (check_address(stack, 1)?, stack.check_bytes(2)?);
-        if let Some(arguments) = mailbox::push_call(cx, stack, from, message) {
+        if let Some(arguments) = mailbox::push_call(cx, stack, from, &message) {
             cx.spawn_call(stack, arguments);
         }
         Ok(Return::Values(0))

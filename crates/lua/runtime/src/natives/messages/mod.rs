@@ -162,7 +162,7 @@ fn open_socket(cx: &Ctx, stack: Stack) -> Result<SocketId, String> {
 fn check_kind(cx: &Ctx, stack: Stack, index: i32) -> Result<Kind, NativeError> {
     let name = stack.bytes(index).filter(|_| stack.kind(index) == LuaType::String);
     let name = name.ok_or_else(|| stack.wrong_type(index, "kind"))?;
-    cx.totals.kinds.borrow_mut().of_program(name).map_err(|error| NativeError::Argument(index, error))
+    cx.totals.kinds.borrow_mut().of_program(&name).map_err(|error| NativeError::Argument(index, error))
 }
 
 /// Encodes the kind at an index and the values above it, and calls `use_bytes`.
@@ -268,7 +268,7 @@ unsafe { stack.push_slot(cx.mailbox.handlers()) };
         if stack.kind(2) != LuaType::String || !matches!(stack.kind(3), LuaType::Function | LuaType::Nil) {
             return Err(format!("`on` takes kinds and functions, not a {} and a {}", stack.type_name(2), stack.type_name(3)).into());
         }
-        let kind = cx.totals.kinds.borrow_mut().of_program(stack.bytes(2).unwrap_or_default())?;
+        let kind = cx.totals.kinds.borrow_mut().of_program(&stack.bytes(2).unwrap_or_default())?;
         cx.totals.kinds.borrow_mut().handlers(kind).add(stack, 3);
         open_socket(cx, stack)?;
         cx.mailbox.serve(cx);
@@ -343,14 +343,14 @@ if !stack.wants_results() {
     /// `warn(text)` of a broken link, once in a worker.
     fn warn(cx, stack) {
         if cx.totals.kinds.borrow_mut().should_warn_of_link() {
-            cx.write(OutputStream::Err, &[b"[splay.messages] W: ", stack.check_bytes(1)?, b"\n"].concat());
+            cx.write(OutputStream::Err, &[b"[splay.messages] W: ", &*stack.check_bytes(1)?, b"\n"].concat());
         }
         Ok(Return::Values(0))
     }
 
     /// `linger(hook)`: see [`Ctx::set_end_hook`]. `linger(thread)`: see [`Ctx::let_outlive_program`].
     fn linger(cx, stack) {
-        match stack.bytes(1).and_then(thread_named) {
+        match stack.bytes(1).as_deref().and_then(thread_named) {
             Some(id) => cx.let_outlive_program(id),
             None => cx.set_end_hook(stack),
         }

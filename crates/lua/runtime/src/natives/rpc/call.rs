@@ -278,14 +278,15 @@ pub fn host_at(stack: Stack, index: i32) -> Result<(Host, u16, i32), &'static st
     }
     if stack.kind(index) != LuaType::Table {
         let host = stack.bytes(index).ok_or(INCOMPLETE)?;
-        return Ok((Host::of(host), port_at(stack, index + 1).ok_or(INCOMPLETE)?, index + 2));
+        return Ok((Host::of(&host), port_at(stack, index + 1).ok_or(INCOMPLETE)?, index + 2));
     }
     for name in [&b"ip"[..], b"port"] {
         push_text(stack, name);
         stack.get(index);
     }
     let port = port_at(stack, -1);
-    let host = if stack.kind(-2) == LuaType::String { stack.bytes(-2).map(Host::of) } else { None };
+    let host =
+        if stack.kind(-2) == LuaType::String { stack.bytes(-2).as_deref().map(Host::of) } else { None };
     stack.pop(2);
     Ok((host.ok_or(INCOMPLETE)?, port.ok_or(INCOMPLETE)?, index + 1))
 }
@@ -402,7 +403,7 @@ fn resolve(cx: &Ctx, thread: ThreadId, name: &str, answer: Answer) {
 pub fn encode_call(stack: Stack, call: i32, out: &mut Vec<u8>) -> Result<(), String> {
     if stack.kind(call) == LuaType::String {
         out.push(b'l');
-        benc::write_string(out, stack.bytes(call).unwrap_or_default());
+        benc::write_string(out, &stack.bytes(call).unwrap_or_default());
         out.push(b'e');
         return Ok(());
     }

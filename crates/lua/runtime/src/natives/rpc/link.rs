@@ -50,7 +50,7 @@ pub fn listen_address(stack: Stack, index: i32) -> Result<(IpAddr, u16), String>
     stack.field(index, c"ip");
     let port = port_at(stack, -2).ok_or_else(|| "parameter array without ip or port".to_owned());
     // A name is the host's own: any address serves it.
-    let address = stack.bytes(-1).and_then(literal).unwrap_or(ANY);
+    let address = stack.bytes(-1).as_deref().and_then(literal).unwrap_or(ANY);
     stack.pop(2);
     Ok((address, port?))
 }

@@ -87,7 +87,7 @@ fn push_answer(cx: &Ctx, stack: Stack, call: &[u8]) -> Result<(), String> {
     }
     let first = stack.top() + 1;
     let values = benc::decode_list_values(stack, call).map_err(|error| error.to_string())?.1;
-    push_named(stack, stack.bytes(first).ok_or("call without a function name")?, None, Origin::Member)?;
+    push_named(stack, &stack.bytes(first).ok_or("call without a function name")?, None, Origin::Member)?;
     if stack.kind(-1) == LuaType::Function {
         stack.replace(first);
         if !cx.limited_call(stack, values - 1, 1).0 {

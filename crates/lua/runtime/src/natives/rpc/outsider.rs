@@ -166,7 +166,7 @@ fn add_with_fields(stack: Stack, except: &[&[u8]], values: &mut Values) {
     stack.push_nil();
     while stack.next(-2) {
         let name = (stack.kind(-2) == LuaType::String).then(|| stack.bytes(-2)).flatten();
-        if stack.kind(-1) == LuaType::Table && !name.is_some_and(|name| except.contains(&name)) {
+        if stack.kind(-1) == LuaType::Table && !name.as_deref().is_some_and(|name| except.contains(&name)) {
             values.insert(stack.pointer(-1));
         }
         stack.pop(1);

@@ -306,14 +306,14 @@ fn prepare(stack: Stack, call: &[u8], offered: Option<&[u8]>, origin: Origin) ->
         }
     };
     let name = stack.bytes(1).ok_or("call without a function name")?;
-    push_named(stack, name, offered, origin)?;
+    push_named(stack, &name, offered, origin)?;
     if stack.kind(-1) == LuaType::Function {
         stack.insert(1);
         stack.remove(2);
         return Ok(Prepared::Run(values - 1));
     }
-    if stack.is_nil(-1) && !name.is_empty() && identifier_length(name) == name.len() {
-        stack.context().warn_of_unknown_remote_name(name, values > 1);
+    if stack.is_nil(-1) && !name.is_empty() && identifier_length(&name) == name.len() {
+        stack.context().warn_of_unknown_remote_name(&name, values > 1);
     }
     if values > 1 {
         return Err(format!("calling a variable with parameters: {}", name.escape_ascii()));

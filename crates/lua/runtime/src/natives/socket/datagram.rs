@@ -194,7 +194,7 @@ native! {
         // Limits apply to hosts as the program names them.
         if !cx.limited.get() && let Some(to) = plain_target(stack, 3) {
             let mark = Ctx::shared_instance_of(stack).and_then(|member| member.sent().add(stack, 2));
-            return Ok(Return::Values(push_sent(stack, transmit(cx, sock, data, Some(to), mark))));
+            return Ok(Return::Values(push_sent(stack, transmit(cx, sock, &data, Some(to), mark))));
         }
         let sock = sock.clone();
         let (to, _) = target(stack, 3)?;
@@ -207,7 +207,7 @@ native! {
                 return Ok(refuse(stack, refused));
             }
             let address = SocketAddr::new(ip, port);
-            return Ok(Return::Values(push_sent(stack, transmit(cx, &sock, data, Some(address), None))));
+            return Ok(Return::Values(push_sent(stack, transmit(cx, &sock, &data, Some(address), None))));
         }
         let data = data.to_vec();
         with_addresses(cx, stack, &to.host, None, move |cx, stack, found| {
@@ -223,7 +223,7 @@ native! {
     pub(super) fn send(cx, stack) {
         let sock = this_socket(stack, CONNECTED)?.clone();
         let data = stack.check_bytes(2)?;
-        Ok(Return::Values(push_sent(stack, transmit(cx, &sock, data, None, None))))
+        Ok(Return::Values(push_sent(stack, transmit(cx, &sock, &data, None, None))))
     }
 
     /// `u:receive([size]) -> data`
@@ -241,7 +241,7 @@ native! {
     /// `u:setpeername(ip, port | node) -> 1`; `"*"` forgets the peer.
     pub(super) fn setpeername(cx, stack) {
         let sock = this_socket(stack, ANY)?.clone();
-        if stack.bytes(2) == Some(b"*") {
+        if stack.bytes(2).as_deref() == Some(b"*") {
             if let Some(id) = sock.id.get() {
                 let _ = cx.driver().disconnect(id);
             }

@@ -115,7 +115,8 @@ fn open(
 
 /// Reads a path, which ends at its first zero byte.
 fn path_at(stack: Stack, index: i32) -> Result<PathBuf, NativeError> {
-    let name = stack.check_bytes(index)?.split(|byte| *byte == 0).next().unwrap_or_default();
+    let name = stack.check_bytes(index)?;
+    let name = name.split(|byte| *byte == 0).next().unwrap_or_default();
     Ok(OsStr::from_bytes(name).into())
 }
 
@@ -286,7 +287,7 @@ native! {
 
     /// `unix_socket(kind) -> socket` without a path: "stream" or "dgram".
     pub(super) fn unix_socket(cx, stack) {
-        let is_stream = stack.check_bytes(1)? == b"stream";
+        let is_stream = &*stack.check_bytes(1)? == b"stream";
         open(cx, stack, if is_stream { SocketClass::Master } else { SocketClass::Unconnected }, |_| Ok(()))
     }
 

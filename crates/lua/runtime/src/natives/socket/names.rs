@@ -45,7 +45,7 @@ pub(super) fn target(stack: Stack, index: i32) -> Result<(Destination, i32), Nat
 
 /// Parses `ip, port` at `index`, if they have the most common form.
 pub(super) fn plain_target(stack: Stack, index: i32) -> Option<SocketAddr> {
-    let ip = ipv4::read(stack.bytes(index)?)?;
+    let ip = ipv4::read(&stack.bytes(index)?)?;
     let port = stack.number(index + 1).filter(|port| (0.0..=65535.0).contains(port))?;
     Some(SocketAddr::new(ip.into(), port as u16))
 }

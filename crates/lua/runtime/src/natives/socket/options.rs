@@ -159,10 +159,10 @@ native! {
     pub(super) fn setoption(cx, stack) {
         let sock = this_socket(stack, &[])?;
         let name = stack.check_bytes(2)?;
-        if sock.is_unix.get() && !local::has_option(sock, name) {
-            return Err(unsupported(name));
+        if sock.is_unix.get() && !local::has_option(sock, &name) {
+            return Err(unsupported(&name));
         }
-        let option = option(stack, name)?;
+        let option = option(stack, &name)?;
         if sock.closed.get() {
             return Ok(fail(stack, "setsockopt failed"));
         }
@@ -181,16 +181,16 @@ native! {
     pub(super) fn getoption(cx, stack) {
         let sock = this_socket(stack, &[])?;
         let name = stack.check_bytes(2)?;
-        let option = match (plain(name), name) {
+        let option = match (plain(&name), &*name) {
             (Some((_, option, _)), _) => *option,
             (None, b"linger") => OptionName::Linger,
             (None, b"error") => OptionName::Error,
-            _ => return Err(unsupported(name)),
+            _ => return Err(unsupported(&name)),
         };
         if sock.closed.get() {
             return Ok(fail(stack, "getsockopt failed"));
         }
-        if sock.id.get().is_none() && let Some(results) = early(sock, stack, name) {
+        if sock.id.get().is_none() && let Some(results) = early(sock, stack, &name) {
             return Ok(Return::Values(results));
         }
         let value = match sock.ensure(cx, sock.usual_family()) {

@@ -12,7 +12,7 @@ use super::guard::{self, RESTRICTED};
 use super::object::{Sock, fail, text};
 use super::send::LONG_BYTES;
 use super::stream::{return_later, unwatch, wait_for};
-use crate::vm::{Ctx, DeadlineResult, Interest, NativeError, NativeResult, Request, Return, Stack};
+use crate::vm::{Ctx, DeadlineResult, Interest, LuaBytes, NativeError, NativeResult, Request, Return, Stack};
 
 /// Bytes read from the system at once. One buffer per worker serves all sockets.
 const SCRATCH_BYTES: usize = 64 * 1024;
@@ -236,7 +236,7 @@ fn pattern(stack: Stack) -> Result<ReceivePattern, NativeError> {
         }
         return Ok(ReceivePattern::Count(count.clamp(0.0, 1e15) as usize));
     }
-    match stack.bytes(2) {
+    match stack.bytes(2).as_deref() {
         None if stack.is_nil(2) => Ok(ReceivePattern::Line),
         Some(name) => match name.strip_prefix(b"*").unwrap_or(name).first() {
             Some(b'l') => Ok(ReceivePattern::Line),
@@ -250,7 +250,7 @@ fn pattern(stack: Stack) -> Result<ReceivePattern, NativeError> {
 /// The body of `receive`: pattern and prefix are arguments 2 and 3.
 pub(super) fn begin(cx: &Ctx, stack: Stack, sock: Rc<Sock>) -> NativeResult {
     let mut pattern = pattern(stack)?;
-    let prefix = if stack.is_nil(3) { &[] } else { stack.check_bytes(3)? };
+    let prefix = if stack.is_nil(3) { LuaBytes::default() } else { stack.check_bytes(3)? };
     if let ReceivePattern::Count(count) = &mut pattern {
         if *count <= prefix.len() && !prefix.is_empty() {
             stack.push_value(3);

@@ -386,7 +386,7 @@ native! {
     /// `s:shutdown([how]) -> 1`: "receive", "send" or "both".
     pub(super) fn shutdown(cx, stack) {
         let sock = this_socket(stack, &[SocketClass::Client])?;
-        let how = match stack.bytes(2) {
+        let how = match stack.bytes(2).as_deref() {
             None | Some(b"both") => Shutdown::Both,
             Some(b"receive") => Shutdown::Read,
             Some(b"send") => Shutdown::Write,

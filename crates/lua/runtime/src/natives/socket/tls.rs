@@ -15,8 +15,8 @@ use super::stream::unwatch;
 use crate::native;
 use crate::natives::function_table;
 use crate::vm::{
-    Ctx, DeadlineResult, Interest, LuaType, NativeError, NativeModule, Request, Return, Stack, State,
-    finalise,
+    Ctx, DeadlineResult, Interest, LuaBytes, LuaType, NativeError, NativeModule, Request, Return, Stack,
+    State, finalise,
 };
 use context::{Context, ContextSettings};
 use layer::Layer;
@@ -147,7 +147,7 @@ impl Request for Handshake {
 }
 
 /// Reads a string field of the table at 1, and leaves it on the stack.
-fn text_field<'a>(stack: Stack<'a>, key: &std::ffi::CStr) -> Result<Option<&'a [u8]>, NativeError> {
+fn text_field<'a>(stack: Stack<'a>, key: &std::ffi::CStr) -> Result<Option<LuaBytes<'a>>, NativeError> {
     stack.field(1, key);
     match stack.kind(-1) {
         LuaType::Nil => Ok(None),
@@ -176,7 +176,7 @@ fn alpn(stack: Stack) -> Vec<Vec<u8>> {
     if stack.kind(-1) == LuaType::Table {
         for n in 1.. {
             stack.raw_get_index(-1, n);
-            let protocol = stack.bytes(-1).map(<[u8]>::to_vec);
+            let protocol = stack.bytes(-1).as_deref().map(<[u8]>::to_vec);
             stack.pop(1);
             match protocol {
                 Some(protocol) => protocols.push(protocol),
@@ -217,15 +217,18 @@ native! {
         if contexts.alive.get() >= MAX_CONTEXTS {
             return Ok(fail(stack, "too many TLS contexts"));
         }
+        let authorities = text_field(stack, c"authorities")?;
+        let certificate = text_field(stack, c"certificate")?;
+        let key = text_field(stack, c"key")?;
         let settings = ContextSettings {
             server: flag(stack, c"server"),
             verify: flag(stack, c"verify"),
             required: flag(stack, c"required"),
             versions: (version(stack, c"oldest", 2), version(stack, c"newest", 3)),
             alpn: alpn(stack),
-            authorities: text_field(stack, c"authorities")?,
-            certificate: text_field(stack, c"certificate")?,
-            key: text_field(stack, c"key")?,
+            authorities: authorities.as_deref(),
+            certificate: certificate.as_deref(),
+            key: key.as_deref(),
         };
         match settings.build(cx) {
             Ok(context) => push_context(cx, stack, context),
@@ -290,7 +293,7 @@ native! {
             Ok(agreed) => agreed,
             Err(error) => return Ok(fail(stack, &text(&error))),
         };
-        match stack.bytes(2) {
+        match stack.bytes(2).as_deref() {
             Some(b"protocol") => stack.push_str(agreed.version),
             Some(b"cipher") => stack.push_str(agreed.cipher),
             Some(_) => stack.push_nil(),

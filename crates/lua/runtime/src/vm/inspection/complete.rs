@@ -119,7 +119,7 @@ fn keys(stack: Stack, mut each: impl FnMut(&str, LuaType)) {
     stack.push_nil();
     while stack.next(-2) {
         if stack.kind(-2) == LuaType::String
-            && let Some(Ok(name)) = stack.bytes(-2).map(std::str::from_utf8)
+            && let Some(Ok(name)) = stack.bytes(-2).as_deref().map(std::str::from_utf8)
         {
             each(name, stack.kind(-1));
         }

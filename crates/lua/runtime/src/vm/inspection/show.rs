@@ -62,7 +62,7 @@ impl ValuePrinter<'_> {
             LuaType::None | LuaType::Nil => "nil".to_owned(),
             LuaType::Boolean => self.stack.truth(index).to_string(),
             LuaType::Number => self.number(index),
-            LuaType::String => quoted(self.stack.bytes(index).unwrap_or_default(), max_string_bytes),
+            LuaType::String => quoted(&self.stack.bytes(index).unwrap_or_default(), max_string_bytes),
             LuaType::Function => match self.stack.definition(index) {
                 Some((source, line)) => format!("function <{source}:{line}>"),
                 None => format!("function: {:p}", self.stack.pointer(index)),
@@ -175,9 +175,9 @@ impl ValuePrinter<'_> {
         match self.stack.kind(index) {
             LuaType::String => {
                 let bytes = self.stack.bytes(index).unwrap_or_default();
-                match std::str::from_utf8(bytes) {
+                match std::str::from_utf8(&bytes) {
                     Ok(name) if is_name(name) => name.to_owned(),
-                    _ => format!("[{}]", quoted(bytes, MAX_INNER_BYTES)),
+                    _ => format!("[{}]", quoted(&bytes, MAX_INNER_BYTES)),
                 }
             }
             LuaType::Table if self.display(index).is_none() => {

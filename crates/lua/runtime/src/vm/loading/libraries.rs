@@ -64,7 +64,8 @@ pub fn compile(stack: Stack, name: &str, source: &[u8]) -> Result<Vec<u8>, Strin
     stack.raw_get(function + 1);
     stack.push_value(function);
     stack.push_str("d");
-    let dumped = stack.protected_call(2, 1, 0).then(|| stack.bytes(-1).map(<[u8]>::to_vec)).flatten();
+    let dumped =
+        stack.protected_call(2, 1, 0).then(|| stack.bytes(-1).as_deref().map(<[u8]>::to_vec)).flatten();
     stack.set_top(function - 1);
     dumped.ok_or_else(|| format!("{name}: cannot be dumped"))
 }
@@ -270,7 +271,7 @@ pub const BYTECODE: u8 = 0x1b;
 native! {
     /// Runs the chunk of a library, the first upvalue, with the libraries' `require`.
     fn open_library(cx, stack) {
-        if let Some(global) = stack.bytes(1).and_then(|name| name.strip_prefix(b"splay.")) {
+        if let Some(global) = stack.bytes(1).as_deref().and_then(|name| name.strip_prefix(b"splay.")) {
             cx.end_loan(stack, global);
         }
         stack.push_value(ffi::lua_upvalueindex(1));
@@ -286,7 +287,7 @@ native! {
     fn require_library(cx, stack) {
         let name = stack.check_bytes(1)?;
         stack.set_top(1);
-        if push_common_module(cx, stack, name) {
+        if push_common_module(cx, stack, &name) {
             return Ok(Return::Values(1));
         }
         cx.push_modules(stack);
@@ -336,18 +337,18 @@ native! {
     /// `require` searcher for native modules and embedded libraries.
     pub(crate) fn search_embedded(cx, stack) {
         let name = stack.check_bytes(1)?;
-        if let Some(index) = native_module(name) {
+        if let Some(index) = native_module(&name) {
             stack.push_int(index as i64);
             stack.push_closure(open_native, 1);
             return Ok(Return::Values(1));
         }
-        match push_library(stack, name) {
+        match push_library(stack, &name) {
             Ok(true) => {
                 stack.push_closure(open_library, 1);
                 Ok(Return::Values(1))
             }
             Ok(false) => {
-                stack.push_str(&format!("\n\tno embedded library '{}'", String::from_utf8_lossy(name)));
+                stack.push_str(&format!("\n\tno embedded library '{}'", String::from_utf8_lossy(&name)));
                 Ok(Return::Values(1))
             }
             Err(message) => Err(NativeError::Message(message)),

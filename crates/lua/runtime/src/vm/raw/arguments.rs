@@ -1,7 +1,7 @@
 //! Checks the arguments of native functions, with the error texts of Lua.
 
 use super::native::NativeError;
-use super::stack::{LuaType, Stack};
+use super::stack::{LuaBytes, LuaType, Stack};
 
 impl<'a> Stack<'a> {
     /// Fails with Lua's usual text for a wrong argument type.
@@ -10,7 +10,7 @@ impl<'a> Stack<'a> {
     }
     /// String argument (numbers count).
     #[inline]
-    pub fn check_bytes(self, index: i32) -> Result<&'a [u8], NativeError> {
+    pub fn check_bytes(self, index: i32) -> Result<LuaBytes<'a>, NativeError> {
         self.bytes(index).ok_or_else(|| self.wrong_type(index, "string"))
     }
     /// Number argument (numeric strings count).

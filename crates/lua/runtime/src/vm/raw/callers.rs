@@ -3,11 +3,12 @@
 use std::ffi::CStr;
 
 use mlua::ffi;
+use splay_luajit::headers;
 
 use super::stack::Stack;
 
 /// LuaJIT's numbers of `pcall` and `xpcall` (`lj_ffdef.h`).
-const PROTECTING: [u8; 2] = [20, 21];
+const PROTECTING: [u8; 2] = [headers::FF_pcall, headers::FF_xpcall];
 
 impl Stack<'_> {
     /// Describes the function at a level, as `debug.getinfo` does.

@@ -10,6 +10,7 @@ use std::cell::{Cell, RefCell};
 use std::ffi::c_int;
 
 use mlua::ffi;
+use splay_luajit::headers;
 
 use super::layout::{CollectorState, Phase};
 use super::stack::State;
@@ -26,7 +27,7 @@ const SEGMENT_BYTES: usize = 2048;
 const NO_CYCLE: u32 = u32::MAX;
 
 /// `LUA_GCISRUNNING`, which Lua 5.1 does not have.
-const IS_RUNNING: c_int = 9;
+const IS_RUNNING: c_int = headers::LUA_GCISRUNNING;
 
 /// LuaJIT measures a step in units of ten marked bytes. Sweeping an object or a chain of strings takes one unit.
 const BYTES_PER_UNIT: usize = 10;

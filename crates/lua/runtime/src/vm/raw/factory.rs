@@ -13,7 +13,7 @@ use crate::vm::instance::compile_in_new_state;
 const WRAPPER: &[u8] = b"return function() end";
 
 /// Flag of dumps without line information, whose functions have another form.
-pub(in crate::vm) const STRIPPED: u64 = 2;
+pub(in crate::vm) const STRIPPED: u64 = splay_luajit::headers::BCDUMP_F_STRIP;
 
 /// Reads a number of seven bits a byte.
 pub(in crate::vm) fn number(bytes: &mut &[u8]) -> Option<u64> {

@@ -3,6 +3,7 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
 use rustc_hash::FxHashMap;
+use splay_luajit::headers;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::layout::{Function, GlobalUse, Slot, Table};
@@ -12,7 +13,7 @@ use crate::vm::{Ctx, LuaType};
 const MAX_DEPTH: u32 = 200;
 
 /// LuaJIT's number of all native functions but its own.
-const FOREIGN_FUNCTION: u8 = 1;
+const FOREIGN_FUNCTION: u8 = headers::FF_C;
 
 /// Standard globals that behave the same in every instance, and standard globals that don't. A program may use any of these
 /// names for a variable of its own, so a name counts only while it has its standard value.

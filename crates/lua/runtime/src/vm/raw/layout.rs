@@ -1,17 +1,21 @@
 //! Reads values, strings, tables and coroutines directly in LuaJIT's memory. Lua's interface takes ten to
 //! twenty instructions for a value, and a message has dozens.
 //!
-//! The layout is that of `lj_obj.h` on 64-bit machines (`LJ_GC64`). The version of LuaJIT is fixed, and tests
-//! compare the values read here with those of Lua's interface.
+//! The layout is that of `lj_obj.h` on 64-bit machines (`LJ_GC64`). The build checks each offset against LuaJIT's
+//! headers, and tests compare the values read here with those of Lua's interface.
 
 mod collector;
 mod field_use;
 mod functions;
 mod instructions;
+mod lua_bytes;
 mod names;
 mod userdata;
 
 use std::slice;
+
+use splay_luajit::assert_layout;
+use splay_luajit::headers::{self, CALL, RET0, UCLO};
 
 use super::stack::{LuaType, State};
 pub(in crate::vm) use collector::{CollectorState, Object, Phase};
@@ -19,6 +23,7 @@ pub(crate) use field_use::{FieldUse, use_of_field};
 pub(in crate::vm) use functions::GlobalUse;
 pub(crate) use functions::{Function, Upvalue};
 pub(in crate::vm) use instructions::{Access, Frame};
+pub use lua_bytes::LuaBytes;
 pub(in crate::vm) use names::FileUpvalue;
 pub(crate) use userdata::LuaFile;
 use userdata::Userdata;
@@ -43,6 +48,18 @@ pub(crate) struct Thread {
     open_upvalues: u64,
     globals: *const Table,
 }
+
+assert_layout!(Thread {
+    next: lua_State_nextgc,
+    global: lua_State_glref,
+    gray: lua_State_gclist,
+    base: lua_State_base,
+    top: lua_State_top,
+    last: lua_State_maxstack,
+    first: lua_State_stack,
+    open_upvalues: lua_State_openupval,
+    globals: lua_State_env,
+});
 
 impl Thread {
     /// Returns a state in LuaJIT's layout, if the layout on this machine is known.
@@ -123,6 +140,7 @@ impl Thread {
                 return true;
             }
             let next: *const [u8; 4] = std::ptr::with_exposed_provenance(link as usize);
+            // The last byte of a call is the number of results plus 1, or 0 for all.
             !matches!(*next.sub(1), [CALL, _, _, 1])
         }
     }
@@ -141,6 +159,8 @@ pub(in crate::vm) unsafe fn state_of(state: State) -> *const u8 {
 /// `PRNGState` of LuaJIT, which `math.random` keeps as its upvalue.
 pub(crate) type RandomState = [u64; 4];
 
+assert_layout!(RandomState {} size = PRNGState_SIZE);
+
 /// `GCtab`.
 #[repr(C)]
 pub(crate) struct Table {
@@ -155,6 +175,15 @@ pub(crate) struct Table {
     pub hash_mask: u32,
 }
 
+assert_layout!(Table {
+    array: GCtab_array,
+    gray: GCtab_gclist,
+    metatable: GCtab_metatable,
+    nodes: GCtab_node,
+    array_size: GCtab_asize,
+    hash_mask: GCtab_hmask,
+});
+
 /// `Node`: an entry of the hash part.
 #[repr(C)]
 pub(crate) struct Node {
@@ -162,6 +191,12 @@ pub(crate) struct Node {
     pub key: Slot,
     next: u64,
 }
+
+assert_layout!(Node {
+    value: Node_val,
+    key: Node_key,
+    next: Node_next,
+} size = Node_SIZE);
 
 impl Table {
     /// The hash part. Entries without a value are free.
@@ -210,42 +245,42 @@ struct Text {
     length: u32,
 }
 
-/// Closes upvalues and jumps, by its operand less the bias.
-const UCLO: u8 = 50;
-const JUMP_BIAS: isize = 0x8000;
+assert_layout!(Text {
+    flags: GCstr_marked,
+    id: GCstr_sid,
+    hash: GCstr_hash,
+    length: GCstr_len,
+} size = GCstr_SIZE);
 
-/// Returns nothing.
-const RET0: u8 = 75;
+/// An instruction jumps by its operand minus this bias.
+const JUMP_BIAS: isize = headers::BCBIAS_J;
 
 /// `LJ_GC_FIXED`: the collector never frees an object with this mark.
-const FIXED: u8 = 0x20;
+const FIXED: u8 = headers::LJ_GC_FIXED;
 
 /// Offset of the collector's marks in each object.
-const MARKS: usize = 8;
-
-/// Calls a function. The last byte is the number of results that the caller takes, and 1, or 0 for all.
-const CALL: u8 = 66;
+const MARKS: usize = headers::GChead_marked;
 
 /// Bits of a frame's link that are not 0 if no Lua code called the function (`lj_frame.h`).
-const FRAME_KIND: u64 = 3;
+const FRAME_KIND: u64 = headers::FRAME_TYPE;
 
 /// `TValue`: a double, or a tag above 47 bits of something else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(transparent)]
 pub(crate) struct Slot(u64);
 
-const TAG_SHIFT: u32 = 47;
-const NIL: i64 = !0;
-const FALSE: i64 = !1;
-const TRUE: i64 = !2;
-const LIGHT_USERDATA: i64 = !3;
-const STRING: i64 = !4;
-const THREAD: i64 = !6;
-const FUNCTION: i64 = !8;
-const TABLE: i64 = !11;
-const USERDATA: i64 = !12;
+const TAG_SHIFT: u32 = headers::POINTER_BITS;
+const NIL: i64 = headers::LJ_TNIL;
+const FALSE: i64 = headers::LJ_TFALSE;
+const TRUE: i64 = headers::LJ_TTRUE;
+const LIGHT_USERDATA: i64 = headers::LJ_TLIGHTUD;
+const STRING: i64 = headers::LJ_TSTR;
+const THREAD: i64 = headers::LJ_TTHREAD;
+const FUNCTION: i64 = headers::LJ_TFUNC;
+const TABLE: i64 = headers::LJ_TTAB;
+const USERDATA: i64 = headers::LJ_TUDATA;
 /// A whole number, on machines where LuaJIT has them. Smaller tags are doubles.
-const INTEGER: i64 = !13;
+const INTEGER: i64 = headers::LJ_TNUMX;
 
 impl Slot {
     /// Whether the value is a table, a function, userdata or a coroutine.
@@ -285,6 +320,11 @@ impl Slot {
     #[inline]
     pub fn of_table(table: *const Table) -> Slot {
         Slot(table.expose_provenance() as u64 | (TABLE << TAG_SHIFT).cast_unsigned())
+    }
+
+    /// The string whose bytes begin at this address.
+    pub(super) fn of_string(bytes: *const u8) -> Slot {
+        Slot((bytes.expose_provenance() - size_of::<Text>()) as u64 | (STRING << TAG_SHIFT).cast_unsigned())
     }
 
     pub const NIL: Slot = Slot(u64::MAX);
@@ -511,10 +551,13 @@ mod tests {
                 // SAFETY: the same; no number becomes a string.
                 let length = unsafe { ffi::lua_objlen(stack.raw(), index) };
                 assert_eq!(stack.raw_len(index), length);
-                assert_eq!(stack.bytes(index).map(<[u8]>::len), (lua == LuaType::String).then_some(length));
+                assert_eq!(
+                    stack.bytes(index).as_deref().map(<[u8]>::len),
+                    (lua == LuaType::String).then_some(length)
+                );
             }
         }
-        assert_eq!(stack.bytes(4), Some(&b"0"[..]));
+        assert_eq!(stack.bytes(4).as_deref(), Some(&b"0"[..]));
         assert_eq!(
             (stack.kind(top + 1), stack.kind(ffi::LUA_REGISTRYINDEX)),
             (LuaType::None, LuaType::Table)

@@ -180,7 +180,7 @@ fn operand(stack: Stack, index: i32, operation: &str) -> Result<SocketAddr, Nati
 
 native! {
     fn field(_cx, stack) {
-        stack.push_node_field(operand(stack, 1, "index")?, stack.bytes(2).unwrap_or_default());
+        stack.push_node_field(operand(stack, 1, "index")?, &stack.bytes(2).unwrap_or_default());
         Ok(Return::Values(1))
     }
 
@@ -199,7 +199,7 @@ native! {
     }
 
     fn concatenate(_cx, stack) {
-        let part = |index| match stack.bytes(index) {
+        let part = |index| match stack.bytes(index).as_deref() {
             Some(bytes) => Ok(bytes.to_vec()),
             None => operand(stack, index, "concatenate").map(|address| address.to_string().into_bytes()),
         };

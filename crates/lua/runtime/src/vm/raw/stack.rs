@@ -3,14 +3,14 @@
 //! A [`Stack`] has the lifetime of a native call, or of the borrow of an instance. So have the strings and objects that it lends:
 //!
 //! ```compile_fail
-//! fn keep(stack: splay_runtime::vm::Stack<'_>) -> Option<&'static [u8]> {
+//! fn keep(stack: splay_runtime::vm::Stack<'_>) -> Option<splay_runtime::vm::LuaBytes<'static>> {
 //!     stack.bytes(1)
 //! }
 //! ```
 //!
 //! The types do not express two rules:
-//! - Indices are within the frame, and pushes within [`MIN_FREE`] or [`Stack::reserve`]. Debug builds assert that.
-//! - A borrowed value stays on the stack, or in a table there, while it is used. The tests under memcheck look for breaches.
+//! - Indices are within the frame, and pushes within [`MIN_FREE`] or [`Stack::reserve`]. `scripts/check assertions` checks that.
+//! - A borrowed userdata stays on the stack, or in a table there, while it is used. The tests under memcheck look for breaches.
 //!
 //! Any call may raise a Lua error. LuaJIT unwinds with the platform's unwinder, so Rust's destructors run.
 
@@ -18,10 +18,11 @@ mod functions;
 
 use std::ffi::{CStr, c_int, c_void};
 use std::marker::PhantomData;
-use std::slice;
 
 use mlua::ffi;
+use splay_luajit::headers;
 
+pub use super::layout::LuaBytes;
 use super::layout::{Slot, Thread};
 use crate::memory::caught;
 use crate::vm::ctx::Ctx;
@@ -44,13 +45,13 @@ pub const fn upvalue(number: i32) -> i32 {
 }
 
 /// Slots that LuaJIT keeps free after the last one of a stack (LJ_STACK_EXTRA).
-const SPARE_SLOTS: isize = 7;
+const SPARE_SLOTS: isize = headers::LJ_STACK_EXTRA;
 
 /// Stack slots a native function may use without [`Stack::reserve`] (LUA_MINSTACK).
-pub const MIN_FREE: i32 = 20;
+pub const MIN_FREE: i32 = headers::LUA_MINSTACK;
 
 /// Most values of a frame (LUAI_MAXCSTACK).
-const MAX_FRAME_VALUES: i32 = 8000;
+const MAX_FRAME_VALUES: i32 = headers::LUAI_MAXCSTACK;
 
 /// Type of a Lua value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -249,25 +250,20 @@ impl<'a> Stack<'a> {
             if ffi::lua_isnumber(self.0, index) != 0 { Some(ffi::lua_tonumber(self.0, index)) } else { None }
         }
     }
-    /// Bytes of a string, or of a number (which becomes a string in place). Valid while the
-    /// value stays on the stack.
+    /// Bytes of a string, or of a number (which becomes a string in place).
     #[inline]
-    pub fn bytes(self, index: i32) -> Option<&'a [u8]> {
-        if let Some(bytes) = self.slot(index).and_then(|slot| unsafe { slot.bytes() }) {
-            return Some(bytes);
-        }
-        match self.kind(index) {
-            LuaType::String | LuaType::Number => unsafe {
-                let mut len = 0;
-                let text = ffi::lua_tolstring(self.0, index, &raw mut len);
-                Some(slice::from_raw_parts(text.cast::<u8>(), len))
-            },
-            _ => None,
-        }
+    pub fn bytes(self, index: i32) -> Option<LuaBytes<'a>> {
+        let slot = self.slot(index).filter(|slot| slot.is_string()).or_else(|| self.string_apart(index))?;
+        unsafe { LuaBytes::lend(slot) }
+    }
+    /// Finds a string through Lua's interface, which converts numbers and knows pseudo-indices.
+    fn string_apart(self, index: i32) -> Option<Slot> {
+        let text = unsafe { ffi::lua_tolstring(self.0, index, std::ptr::null_mut()) };
+        (!text.is_null()).then(|| Slot::of_string(text.cast()))
     }
     /// Text of a string or number, invalid UTF-8 replaced.
     pub fn text(self, index: i32) -> Option<String> {
-        self.bytes(index).map(|bytes| match std::str::from_utf8(bytes) {
+        self.bytes(index).as_deref().map(|bytes| match std::str::from_utf8(bytes) {
             Ok(text) => text.to_owned(),
             Err(_) => String::from_utf8_lossy(bytes).into_owned(),
         })
@@ -315,7 +311,7 @@ impl<'a> Stack<'a> {
     pub(crate) unsafe fn push_slot(self, slot: Slot) {
         let thread = self.0.cast::<Thread>();
         unsafe {
-            debug_assert!((*thread).top.offset_from((*thread).last) < SPARE_SLOTS, "the stack is full");
+            debug_assert!((*thread).top.offset_from((*thread).last) < SPARE_SLOTS - 1, "the stack is full");
             (*thread).top.write(slot);
             (*thread).top = (*thread).top.add(1);
         }

@@ -8,24 +8,21 @@
 
 use std::collections::HashMap;
 
+use splay_luajit::headers::{self, TDUP, TNEW, TSETB};
+
 use super::factory::{STRIPPED, number, parts};
 
-/// Instructions of LuaJIT 2.1 (`lj_bc.h`): a new table, one made from a template, and an element stored.
-const TNEW: u8 = 52;
-const TDUP: u8 = 53;
-const TSETB: u8 = 62;
-
 /// Kinds of constants.
-const TABLE: u64 = 1;
-const INT64: u64 = 2;
-const UINT64: u64 = 3;
-const COMPLEX: u64 = 4;
-const TEXT: u64 = 5;
+const TABLE: u64 = headers::BCDUMP_KGC_TAB;
+const INT64: u64 = headers::BCDUMP_KGC_I64;
+const UINT64: u64 = headers::BCDUMP_KGC_U64;
+const COMPLEX: u64 = headers::BCDUMP_KGC_COMPLEX;
+const TEXT: u64 = headers::BCDUMP_KGC_STR;
 
 /// Kinds of values in a template.
-const INTEGER: u64 = 3;
-const DOUBLE: u64 = 4;
-const STRING: u64 = 5;
+const INTEGER: u64 = headers::BCDUMP_KTAB_INT;
+const DOUBLE: u64 = headers::BCDUMP_KTAB_NUM;
+const STRING: u64 = headers::BCDUMP_KTAB_STR;
 
 fn write_number(into: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {

@@ -429,7 +429,7 @@ mod tests {
             let id = ThreadId::from_bits(bits).unwrap();
             push_name(stack, id);
             assert_eq!(stack.text(-1), Some(name_of(id)));
-            assert_eq!(thread_named(stack.bytes(-1).unwrap()), Some(id));
+            assert_eq!(thread_named(&stack.bytes(-1).unwrap()), Some(id));
         }
     }
 }

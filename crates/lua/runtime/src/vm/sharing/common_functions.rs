@@ -66,7 +66,11 @@ impl CommonFunctions {
             match stack.kind(-1) {
                 LuaType::Table if depth > 1 => self.add_standard(stack, depth - 1),
                 LuaType::Function | LuaType::Userdata
-                    if !named || stack.bytes(-2).is_some_and(|name| !STATEFUL_FUNCTIONS.contains(&name)) =>
+                    if !named
+                        || stack
+                            .bytes(-2)
+                            .as_deref()
+                            .is_some_and(|name| !STATEFUL_FUNCTIONS.contains(&name)) =>
                 {
                     self.add(stack);
                 }

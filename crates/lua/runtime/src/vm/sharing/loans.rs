@@ -202,7 +202,7 @@ impl Ctx {
 /// Replaces the borrowed table at index 1 by the instance's own. Its name is the first upvalue.
 fn replace_by_own(cx: &Ctx, stack: Stack) {
     stack.push_value(ffi::lua_upvalueindex(1));
-    cx.end_loan(stack, stack.bytes(-1).unwrap_or_default());
+    cx.end_loan(stack, &stack.bytes(-1).unwrap_or_default());
     push_own_global(cx, stack, stack.top());
     stack.replace(1);
     stack.pop(1);
@@ -211,7 +211,7 @@ fn replace_by_own(cx: &Ctx, stack: Stack) {
 native! {
     /// `__index` of a borrowed table: for fields of `job`, and for those that only libraries read.
     fn other_field(cx, stack) {
-        let is_lent_job = stack.bytes(ffi::lua_upvalueindex(1)) == Some(b"job")
+        let is_lent_job = stack.bytes(ffi::lua_upvalueindex(1)).as_deref() == Some(b"job")
             && cx.member.as_ref().is_some_and(|member| !member.globals.has_job());
         let push_field = || (BUILTINS.push_job_field)(cx, stack);
         if !(is_lent_job && push_field()) {

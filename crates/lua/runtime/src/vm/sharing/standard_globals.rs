@@ -81,7 +81,7 @@ impl StandardGlobals {
         stack.push_nil();
         while stack.next(ffi::LUA_GLOBALSINDEX) {
             let (Some(name), Some(value)) = (stack.slot(-2), stack.slot(-1)) else { break };
-            if stack.bytes(-2).is_some_and(|name| !OWN.contains(&name)) {
+            if stack.bytes(-2).as_deref().is_some_and(|name| !OWN.contains(&name)) {
                 if values.len() == u64::BITS as usize || !is_common(known, stack) {
                     return Err(format!(
                         "the global `{}` cannot be shared",
@@ -232,7 +232,7 @@ impl StandardGlobals {
     fn find(&self, cx: &Ctx, member: &SharedInstance, stack: Stack, index: i32, may_lend: bool) {
         let given = &member.globals;
         let Some(name) = stack.slot(index).filter(|name| name.is_string()) else { return stack.push_nil() };
-        let text = stack.bytes(index).unwrap_or_default();
+        let text = &*stack.bytes(index).unwrap_or_default();
         if REVEALING.contains(&text) || given.misses.get() > MOST_MISSES {
             self.give_all(cx, member, stack);
             return push_raw_global(cx, stack, name);
@@ -458,7 +458,8 @@ native! {
     fn missing_module(cx, stack) {
         let standard = cx.member.as_ref().and_then(SharedInstance::standard);
         let library = || standard.is_some_and(|standard| standard.has_library(stack, 2));
-        let global = match stack.bytes(2) {
+        let name = stack.bytes(2);
+        let global = match name.as_deref() {
             Some(b"jit.opt") => Some(&b"jit"[..]),
             name => name.filter(|name| REVEALING.contains(name) || library()),
         };
@@ -479,7 +480,7 @@ native! {
             return Ok(Return::Values(0));
         };
         stack.set_top(1);
-        match stack.bytes(1) {
+        match stack.bytes(1).as_deref() {
             Some(b"splay.base") => stack.push_bool(standard.defer_base(cx, member, stack)),
             Some(name) if name.starts_with(b"splay.") => {
                 stack.stored(member.library_tables(stack));
@@ -496,7 +497,7 @@ native! {
 
     /// `__index` of the libraries' globals: those of the program.
     fn global_of_library(cx, stack) {
-        let all = stack.bytes(2) == Some(b"_G");
+        let all = stack.bytes(2).as_deref() == Some(b"_G");
         if all && let Some(member) = &cx.member {
             cx.end_loans(member, stack);
         }

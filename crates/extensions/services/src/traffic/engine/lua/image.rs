@@ -263,7 +263,9 @@ impl Capture<'_> {
             LuaType::Nil => return Ok(Portable::Nil),
             LuaType::Boolean => return Ok(Portable::Boolean(stack.truth(index))),
             LuaType::Number => return Ok(Portable::Number(stack.number(index).unwrap_or_default())),
-            LuaType::String => return Ok(Portable::Text(stack.bytes(index).unwrap_or_default().into())),
+            LuaType::String => {
+                return Ok(Portable::Text(stack.bytes(index).as_deref().unwrap_or_default().into()));
+            }
             _ => {}
         }
         if let Some(name) = self.name_of(index) {

@@ -222,7 +222,7 @@ fn send(stack: Stack) -> NativeResult {
             return fail(stack, libc::EPERM);
         };
         if stack.kind(4) == LuaType::String {
-            let Some(address) = from_octets(stack.check_bytes(4)?) else {
+            let Some(address) = from_octets(&stack.check_bytes(4)?) else {
                 return fail(stack, libc::EAFNOSUPPORT);
             };
             message.name = Some(SocketAddr::new(address, whole(stack, 5)? as u16));
@@ -231,7 +231,7 @@ fn send(stack: Stack) -> NativeResult {
             message.length = message.length.min(whole(stack, 2)?.max(0) as usize);
             return answer(stack, message.send(fd, flags));
         }
-        let data = stack.check_bytes(2)?;
+        let data = &*stack.check_bytes(2)?;
         let name = message.name.map(socket2::SockAddr::from);
         let (address, length) =
             name.as_ref().map_or((ptr::null(), 0), |name| (name.as_ptr().cast(), name.len()));
@@ -253,7 +253,7 @@ fn set_option(stack: Stack) -> NativeResult {
             let value = whole(stack, 4)? as i32;
             libc::setsockopt(fd, level, option, (&raw const value).cast(), 4)
         } else if stack.truth(5) {
-            let data = stack.check_bytes(4)?;
+            let data = &*stack.check_bytes(4)?;
             let mut filters: Vec<libc::sock_filter> = data
                 .chunks_exact(size_of::<libc::sock_filter>())
                 .map(|filter| ptr::read_unaligned(filter.as_ptr().cast()))
@@ -262,7 +262,7 @@ fn set_option(stack: Stack) -> NativeResult {
             let size = size_of::<libc::sock_fprog>() as u32;
             libc::setsockopt(fd, level, option, (&raw const program).cast(), size)
         } else {
-            let data = stack.check_bytes(4)?;
+            let data = &*stack.check_bytes(4)?;
             libc::setsockopt(fd, level, option, data.as_ptr().cast(), data.len() as u32)
         };
         if result != 0 {
@@ -333,8 +333,8 @@ fn kind(name: &[u8]) -> Option<(usize, bool)> {
 
 /// `native.number(bytes, at, kind) -> number`; nil behind the end of the bytes.
 fn number(stack: Stack) -> NativeResult {
-    let (data, at) = (stack.check_bytes(1)?, whole(stack, 2)?);
-    let Some((size, signed)) = kind(stack.check_bytes(3)?) else { return Ok(Return::Values(0)) };
+    let (data, at) = (&*stack.check_bytes(1)?, whole(stack, 2)?);
+    let Some((size, signed)) = kind(&stack.check_bytes(3)?) else { return Ok(Return::Values(0)) };
     let Ok(at) = usize::try_from(at) else { return Ok(Return::Values(0)) };
     let Some(part) = at.checked_add(size).and_then(|end| data.get(at..end)) else {
         return Ok(Return::Values(0));
@@ -349,7 +349,7 @@ fn number(stack: Stack) -> NativeResult {
 
 /// `native.pack(kind, number) -> bytes`.
 fn pack(stack: Stack) -> NativeResult {
-    let Some((size, _)) = kind(stack.check_bytes(1)?) else { return Ok(Return::Values(0)) };
+    let Some((size, _)) = kind(&stack.check_bytes(1)?) else { return Ok(Return::Values(0)) };
     let value = whole(stack, 2)?.to_le_bytes();
     stack.push_bytes(&value[..size]);
     Ok(Return::Values(1))
@@ -368,7 +368,8 @@ fn error_name(stack: Stack) -> NativeResult {
 
 /// `native.address(text) -> bytes`; nil for an invalid address.
 fn address(stack: Stack) -> NativeResult {
-    let text = std::str::from_utf8(stack.check_bytes(1)?).unwrap_or_default();
+    let text = stack.check_bytes(1)?;
+    let text = std::str::from_utf8(&text).unwrap_or_default();
     let Ok(address) = text.parse::<IpAddr>() else { return Ok(Return::Values(0)) };
     stack.push_bytes(&octets(address));
     Ok(Return::Values(1))
@@ -376,7 +377,7 @@ fn address(stack: Stack) -> NativeResult {
 
 /// `native.address_text(bytes) -> text`.
 fn address_text(stack: Stack) -> NativeResult {
-    let Some(address) = from_octets(stack.check_bytes(1)?) else { return Ok(Return::Values(0)) };
+    let Some(address) = from_octets(&stack.check_bytes(1)?) else { return Ok(Return::Values(0)) };
     stack.push_bytes(address.to_string().as_bytes());
     Ok(Return::Values(1))
 }

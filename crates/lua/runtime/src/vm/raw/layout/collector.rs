@@ -1,5 +1,7 @@
 //! The state of LuaJIT's garbage collector, and the header of the objects that it manages.
 
+use splay_luajit::{assert_layout, headers};
+
 use super::{FIXED, FUNCTION, Slot, TABLE, TAG_SHIFT, Thread};
 use crate::vm::raw::stack::State;
 
@@ -25,25 +27,38 @@ pub(in crate::vm) struct CollectorState {
     pub live_bytes: usize,
 }
 
+assert_layout!(CollectorState {
+    used_bytes: GCState_total,
+    threshold_bytes: GCState_threshold,
+    white: GCState_currentwhite,
+    phase: GCState_state,
+    swept_chains: GCState_sweepstr,
+    newest: GCState_root,
+    sweep_link: GCState_sweep,
+    gray: GCState_gray,
+    debt_bytes: GCState_debt,
+    live_bytes: GCState_estimate,
+});
+
 /// The phases of a cycle (`lj_gc.h`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 #[expect(dead_code, reason = "LuaJIT writes the values")]
 pub(in crate::vm) enum Phase {
-    Pause,
-    Mark,
-    Atomic,
-    SweepStrings,
-    Sweep,
-    Finalise,
+    Pause = headers::GCSpause,
+    Mark = headers::GCSpropagate,
+    Atomic = headers::GCSatomic,
+    SweepStrings = headers::GCSsweepstring,
+    Sweep = headers::GCSsweep,
+    Finalise = headers::GCSfinalize,
 }
 
 impl CollectorState {
     /// # Safety
     /// The coroutine is alive.
     pub unsafe fn of(state: State) -> *mut CollectorState {
-        // SAFETY: as promised by the caller. It follows the allocator and the allocator's data.
-        unsafe { (*state.cast::<Thread>()).global.cast::<usize>().add(2).cast_mut().cast() }
+        // SAFETY: as promised by the caller.
+        unsafe { (*state.cast::<Thread>()).global.add(headers::global_State_gc).cast_mut().cast() }
     }
 
     /// All objects but strings, and but the garbage that the present sweep frees.
@@ -69,11 +84,13 @@ pub(in crate::vm) struct Object {
     kind: u8,
 }
 
+assert_layout!(Object { next: GChead_nextgc, marks: GChead_marked, kind: GChead_gct });
+
 /// `LJ_GC_WHITES`: the present cycle has not reached an object with one of these marks.
-const WHITE: u8 = 3;
-const UPVALUE: i64 = !5;
+const WHITE: u8 = headers::LJ_GC_WHITES;
+const UPVALUE: i64 = headers::LJ_TUPVAL;
 /// Word of a table, function, coroutine, prototype or trace that links the gray objects.
-const GRAY_LINK_WORD: usize = 3;
+const GRAY_LINK_WORD: usize = headers::GChead_gclist / size_of::<usize>();
 
 impl Object {
     #[inline(always)]

@@ -5,16 +5,17 @@
 
 use std::sync::LazyLock;
 
-use super::functions::TGETS;
-use super::instructions::{CALLM, CALLMT, CALLT, FIRST_ARGUMENT, LEN, TGETB, TGETV};
-use super::{CALL, Function, Slot, Thread};
+use splay_luajit::headers::{self, CALL, CALLM, CALLMT, CALLT, LEN, TGETB, TGETS, TGETV};
+
+use super::instructions::FIRST_ARGUMENT;
+use super::{Function, Slot, Thread};
 use crate::registry::sources;
 use crate::vm::raw::stack::State;
 
 /// `FRAME_CONT` and `FRAME_TYPEP` of `lj_frame.h`: the interpreter has called a metamethod. The other bits of the link are the
 /// distance to its own frame.
-const METAMETHOD_FRAME: u64 = 2;
-const FRAME_TYPE: u64 = 7;
+const METAMETHOD_FRAME: u64 = headers::FRAME_CONT;
+const FRAME_TYPE: u64 = headers::FRAME_TYPEP;
 
 /// The first lines of `misc.random_pick` and `misc.random_pick_one`, which only count and index their first argument.
 static PICKING_LINES: LazyLock<Vec<u32>> = LazyLock::new(|| {

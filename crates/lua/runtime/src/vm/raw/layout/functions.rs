@@ -4,8 +4,9 @@ use std::hash::{Hash, Hasher};
 use std::slice;
 
 use rustc_hash::FxHasher;
+use splay_luajit::assert_layout;
+use splay_luajit::headers::{FNEW, GGET, GSET, ITERC, TGETS};
 
-use super::instructions::ITERC;
 use super::{FIXED, MARKS, STRING, Slot, TAG_SHIFT, Table};
 
 /// `GCfunc` of a function in Lua; the upvalues follow.
@@ -22,6 +23,15 @@ pub(crate) struct Function {
     code: *const [u8; 4],
 }
 
+assert_layout!(Function {
+    flags: GCfuncL_marked,
+    native: GCfuncL_ffid,
+    upvalue_count: GCfuncL_nupvalues,
+    environment: GCfuncL_env,
+    gray: GCfuncL_gclist,
+    code: GCfuncL_pc,
+} size = GCfuncL_uvptr);
+
 /// `GCupval`: a variable of an outer function.
 #[repr(C)]
 pub(crate) struct Upvalue {
@@ -32,6 +42,8 @@ pub(crate) struct Upvalue {
     own: [u64; 2],
     value: *mut Slot,
 }
+
+assert_layout!(Upvalue { immutable: GCupval_immutable, value: GCupval_v });
 
 /// `GCproto`: what functions with the same code have in common.
 #[repr(C)]
@@ -45,7 +57,9 @@ pub(super) struct Prototype {
     /// Constants that the collector manages end here; numbers begin.
     constants: *const u64,
     upvalue_sources: *const u16,
-    counts: [u32; 3],
+    object_count: u32,
+    number_count: u32,
+    size_bytes: u32,
     pub upvalue_count: u8,
     more_flags: [u8; 3],
     pub chunk_name: u64,
@@ -56,13 +70,21 @@ pub(super) struct Prototype {
     pub local_names: *const u8,
 }
 
-/// Instructions of LuaJIT 2.1 (`lj_bc.h`): a new function, a global read and written.
-pub(super) const FNEW: u8 = 51;
-pub(super) const GGET: u8 = 54;
-pub(super) const GSET: u8 = 55;
-
-/// Reads a field with a constant name.
-pub(super) const TGETS: u8 = 57;
+assert_layout!(Prototype {
+    frame_size: GCproto_framesize,
+    instructions: GCproto_sizebc,
+    gray: GCproto_gclist,
+    constants: GCproto_k,
+    upvalue_sources: GCproto_uv,
+    object_count: GCproto_sizekgc,
+    number_count: GCproto_sizekn,
+    upvalue_count: GCproto_sizeuv,
+    chunk_name: GCproto_chunkname,
+    lines: GCproto_firstline,
+    line_numbers: GCproto_lineinfo,
+    upvalue_names: GCproto_uvinfo,
+    local_names: GCproto_varinfo,
+} size = GCproto_SIZE);
 
 /// The use that an instruction makes of a global.
 #[derive(Debug, Clone, Copy)]
@@ -126,7 +148,7 @@ impl Function {
             .iter()
             .filter(|instruction| instruction[0] < ITERC)
             .for_each(|one| one.hash(&mut hasher));
-        let [objects, numbers, _] = prototype.counts.map(|count| count as usize);
+        let (objects, numbers) = (prototype.object_count as usize, prototype.number_count as usize);
         (0..numbers).for_each(|index| prototype.number(index).0.hash(&mut hasher));
         for index in 0..objects {
             let object = std::ptr::with_exposed_provenance::<u8>(prototype.object(index) as usize);
@@ -192,7 +214,8 @@ impl Prototype {
 
     /// Address of the object that an operand names.
     fn object(&self, operand: usize) -> u64 {
-        // SAFETY: operands count these constants backwards.
+        assert!(operand < self.object_count as usize, "the function has no object constant {operand}");
+        // SAFETY: it exists, and operands count these constants backwards.
         unsafe { *self.constants.sub(operand + 1) }
     }
 
@@ -203,7 +226,8 @@ impl Prototype {
 
     /// The number that an operand names.
     pub fn number(&self, operand: usize) -> Slot {
-        // SAFETY: operands count numbers forwards.
+        assert!(operand < self.number_count as usize, "the function has no number constant {operand}");
+        // SAFETY: it exists, and operands count numbers forwards.
         Slot(unsafe { *self.constants.add(operand) })
     }
 

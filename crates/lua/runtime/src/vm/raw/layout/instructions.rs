@@ -1,11 +1,18 @@
 //! Decodes the instruction that a Lua function is about to execute: the registers, variables and fields that it uses.
+//! A range of opcodes stands for neighbours in `lj_bc.h` whose operands have the same form.
 
 use std::ffi::c_void;
 use std::ops::Range;
 use std::slice;
 
-use super::functions::{FNEW, GGET, GSET, Prototype, TGETS};
-use super::{CALL, Function, Slot, TAG_SHIFT, Table, Thread, Upvalue};
+use splay_luajit::headers::{
+    self, ADDVN, ADDVV, BAND, BNOT, BSAR, CALL, CALLM, CALLMT, CALLT, FNEW, FORI, FORL, GGET, GSET, IFORL,
+    ISEQS, ISF, ISFC, ISLT, ISNEP, ISNEV, ISTC, ITERC, KNIL, KPRI, KSTR, LEN, MODNV, MOV, POW, RET1, TDUP,
+    TGETB, TGETR, TGETS, TGETV, TNEW, TSETB, TSETR, TSETS, TSETV, UGET, USETN, USETP, USETS, USETV, VARG,
+};
+
+use super::functions::Prototype;
+use super::{Function, Slot, TAG_SHIFT, Table, Thread, Upvalue};
 use crate::vm::raw::stack::State;
 
 unsafe extern "C" {
@@ -13,55 +20,11 @@ unsafe extern "C" {
     fn lj_tab_len(table: *const c_void) -> u32;
 }
 
-// Operations of LuaJIT 2.1 (`lj_bc.h`). Ranges between two of them have operands of one form.
-const ISLT: u8 = 0;
-const ISNEV: u8 = 5;
-const ISEQS: u8 = 6;
-const ISNEP: u8 = 11;
-const ISTC: u8 = 12;
-const ISFC: u8 = 13;
-const ISF: u8 = 15;
-const MOV: u8 = 18;
-pub(super) const LEN: u8 = 21;
-const ADDVN: u8 = 22;
-const MODNV: u8 = 31;
-const ADDVV: u8 = 32;
-const POW: u8 = 37;
-const KSTR: u8 = 39;
-const KPRI: u8 = 43;
-const KNIL: u8 = 44;
-const UGET: u8 = 45;
-const USETV: u8 = 46;
-const USETS: u8 = 47;
-const USETN: u8 = 48;
-const USETP: u8 = 49;
-const TNEW: u8 = 52;
-const TDUP: u8 = 53;
-pub(super) const TGETV: u8 = 56;
-pub(super) const TGETB: u8 = 58;
-const TGETR: u8 = 59;
-const TSETV: u8 = 60;
-const TSETS: u8 = 61;
-const TSETB: u8 = 62;
-const TSETR: u8 = 64;
-pub(super) const CALLM: u8 = 65;
-pub(super) const CALLMT: u8 = 67;
-pub(super) const CALLT: u8 = 68;
-pub(super) const ITERC: u8 = 69;
-const VARG: u8 = 71;
-const RET1: u8 = 76;
-const FORI: u8 = 77;
-const FORL: u8 = 79;
-const IFORL: u8 = 80;
-const BNOT: u8 = 89;
-const BAND: u8 = 90;
-const BSAR: u8 = 95;
-
 /// The variable of a numeric loop follows its three hidden ones.
-const LOOP_VARIABLE: usize = 3;
+const LOOP_VARIABLE: usize = headers::FORL_EXT;
 
 /// The arguments of a call follow the function and the link of its frame.
-pub(super) const FIRST_ARGUMENT: usize = 2;
+pub(super) const FIRST_ARGUMENT: usize = 1 + headers::LJ_FR2;
 
 /// A Lua function before one of its instructions.
 #[derive(Clone, Copy)]
@@ -117,7 +80,8 @@ impl<'a> Frame<'a> {
     }
 
     pub fn register(&self, number: usize) -> Slot {
-        // SAFETY: instructions name registers of their frame.
+        assert!(number < self.prototype().frame_size(), "register {number} is outside the frame");
+        // SAFETY: the register is in the frame.
         unsafe { *self.thread.base.add(number) }
     }
 

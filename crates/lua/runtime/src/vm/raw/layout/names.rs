@@ -2,14 +2,16 @@
 
 use std::ffi::CStr;
 
+use splay_luajit::headers;
+
 use super::functions::Prototype;
 use super::{Function, STRING, Slot, TAG_SHIFT};
 
 /// `VARNAME__MAX`: a smaller first byte stands for a hidden variable of a loop, and 0 ends the list.
-const FIRST_LETTER: u8 = 7;
+const FIRST_LETTER: u8 = headers::VARNAME__MAX;
 
 /// `PROTO_UV_LOCAL`: the upvalue is a register of the enclosing function, and not one of its upvalues.
-const IS_REGISTER: u16 = 0x8000;
+const IS_REGISTER: u16 = headers::PROTO_UV_LOCAL;
 
 /// The other bits are flags.
 const UPVALUE_INDEX: u16 = 0xff;

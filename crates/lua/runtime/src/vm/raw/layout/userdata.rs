@@ -1,5 +1,7 @@
 //! Userdata in LuaJIT's memory: files, and objects with finalisers.
 
+use splay_luajit::{assert_layout, headers};
+
 use super::{Node, Slot, TAG_SHIFT, Table, Thread, USERDATA};
 use crate::vm::raw::stack::State;
 
@@ -17,15 +19,24 @@ pub(in crate::vm) struct Userdata {
     padding: u64,
 }
 
-/// `UDTYPE_IO_FILE`: the kind of userdata that has a [`LuaFile`].
-const FILE_USERDATA: u8 = 1;
+assert_layout!(Userdata {
+    next: GCudata_nextgc,
+    marks: GCudata_marked,
+    kind: GCudata_udtype,
+    length: GCudata_len,
+    metatable: GCudata_metatable,
+} size = GCudata_SIZE);
 
-/// Our kind of userdata for partial views, which no program can forge. LuaJIT's own are below 4. Its compiler takes the metatable of
+/// `UDTYPE_IO_FILE`: the kind of userdata that has a [`LuaFile`].
+const FILE_USERDATA: u8 = headers::UDTYPE_IO_FILE;
+
+/// Our kind of userdata for partial views, which no program can forge. LuaJIT's compiler takes the metatable of
 /// each kind as constant.
 const PARTIAL_VIEW_USERDATA: u8 = 64;
+const _: () = assert!(PARTIAL_VIEW_USERDATA >= headers::UDTYPE__MAX);
 
 /// `LJ_GC_FINALIZED`: the collector calls no finaliser for an object with this mark.
-const FINALISED: u8 = 8;
+const FINALISED: u8 = headers::LJ_GC_FINALIZED;
 
 /// Visits the userdata of a state, except for garbage whose finaliser is already due.
 ///
@@ -85,8 +96,13 @@ pub(crate) struct LuaFile {
     kind: u32,
 }
 
+assert_layout!(LuaFile {
+    stream: IOFileUD_fp,
+    kind: IOFileUD_type,
+} size = IOFileUD_SIZE);
+
 /// `IOFILE_TYPE_STDF`.
-const STANDARD_FILE: u32 = 2;
+const STANDARD_FILE: u32 = headers::IOFILE_TYPE_STDF;
 
 impl LuaFile {
     pub fn is_standard(&self) -> bool {
