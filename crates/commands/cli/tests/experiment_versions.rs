@@ -175,7 +175,9 @@ fn an_honest_archive_of_another_release_is_not_called_altered() {
         );
     }
     shell(&study, "tar xzf shipped.tar.gz; echo '<svg/>' > shipped/results/plot-1.svg");
-    says(&experiment(&study, &["verify", "shipped"]).ended(1), "plot-1.svg is not the picture");
+    says(&experiment(&study, &["verify", "shipped"]).ended(0), "plot-1.svg, so only its data is checked");
+    shell(&study, "sed -i '$d' shipped/results/plot-1.csv");
+    says(&experiment(&study, &["verify", "shipped"]).ended(1), "plot-1.csv");
     shell(&study, "tar xzf own.tar.gz; echo 'return 4' > own/weight.lua");
     says(&experiment(&study, &["verify", "own"]).ended(1), "they were changed after the runs");
 }

@@ -73,19 +73,17 @@ impl Archived {
             let (chart, comparison) = report.picture(plot)?;
             comparisons.push(comparison);
             let picture = chart.draw();
-            // Earlier releases drew bytes without prefixes.
-            let has_prefixes = chart.x.unit.or(chart.y.unit).is_some();
             for (ending, bytes) in [("svg", picture.svg().into_bytes()), ("pdf", picture.pdf())] {
                 let name = format!("{RESULTS}/plot-{}.{ending}", at + 1);
                 if read_file(&self.folder.join(&name))? == bytes {
                     continue;
                 }
-                match cause(&name, has_prefixes || draws_a_counter(plot, &report)) {
+                // Any other release may draw the same data differently.
+                match cause(&name, true) {
                     Cause::Altered => wrong.push((
                         format!("{name} is not the picture of the results of the runs"),
                         Cause::Altered,
                     )),
-                    // The same data can be drawn in another way.
                     Cause::OtherRelease(_) => print_status(&format!(
                         "note: another version of SPLAY drew {name}, so only its data is checked"
                     )),
