@@ -241,7 +241,8 @@ function M.tolerates(faults)
 end
 
 --- Exposes this instance's state to checks that look at all nodes, such as `check.global`. Nil is a
---- valid state.
+--- valid state. However, convergence checks leave out a group in which no node has ever had another
+--- state, such as clients, and print a warning.
 ---
 --- Different parts of a program can each expose a table, and the checks see the fields of all those
 --- tables merged. If two functions return different values for a field, or one of them doesn't

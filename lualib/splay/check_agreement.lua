@@ -66,6 +66,9 @@ local function agree(nodes, field)
       local from = first_different_byte(a, b)
       local reason = ("%s%s is %s at node %d, and %s at node %d"):format(
         field or "state", path, shown(a, from), one, shown(b, from), other)
+      if nodes[1].state == nil or nodes[i].state == nil then
+        reason = reason .. " (a client without state shouldn't call check.expose)"
+      end
       return false, reason, (field and step_to(field) or "") .. path, one, other
     end
   end

@@ -119,6 +119,45 @@ local function split(nodes, needs_state)
   return members, outsiders
 end
 
+local has_had_state = {} ---@type table<string, true> by group
+local is_noted = {} ---@type table<integer|string, true> positions with a state, and warnings
+
+---@param node table
+---@return string group empty for a node that is in none
+local function group_of(node) return require("splay.groups").of(node.position) or "" end
+
+---@param nodes table[]
+local function note_groups(nodes)
+  if not (job and job.env and job.env.SPLAY_GROUPS) then return end
+  for _, node in ipairs(nodes) do
+    if not is_noted[node.position] and node.state ~= nil then
+      is_noted[node.position], has_had_state[group_of(node)] = true, true
+    end
+  end
+end
+
+-- Leaves out the groups in which no member has ever had a state. They could also be replicas that
+-- nobody has informed, so the run says so.
+---@param name string
+---@param nodes table[]
+---@return table[]
+local function without_clients(name, nodes)
+  if not next(has_had_state) then return nodes end
+  local kept = {}
+  for _, node in ipairs(nodes) do
+    local group = node.state == nil and group_of(node)
+    if not group or has_had_state[group] then
+      kept[#kept + 1] = node
+    elseif not is_noted[name .. group] then
+      is_noted[name .. group] = true
+      core.warn(("`%s` leaves out %s, where no node has ever had a state; if that's intended, "
+        .. "don't call check.expose there"):format(name,
+        group == "" and "the nodes outside all groups" or "the group `" .. group .. "`"))
+    end
+  end
+  return kept
+end
+
 -- Whether this instance is a replica that permanent faults may cut off with its updates.
 ---@return boolean
 function M.is_outside_core() return exposers[1] ~= nil and not core.is_in_core() end
@@ -190,9 +229,10 @@ function M.converge(name, within, goal)
   end
   local condition = require("splay.check_agreement").condition(name, goal)
   start(name, within, condition, function(_, nodes)
+    note_groups(nodes)
     local allowed = core.allowed_time(name)
     if not allowed then return end
-    local members = split(nodes, true)
+    local members = without_clients(name, (split(nodes, true)))
     report(name, allowed, members, condition(members))
   end)
 end
@@ -205,12 +245,14 @@ function M.track(name, within, sort, field)
   local condition, ledger = require("splay.check_updates").condition(name, sort, field)
   start(name, within, condition, function(_, nodes)
     while ledger:add(core.update(name, ledger.steps + 1)) do end
+    note_groups(nodes)
     local members, outsiders = split(nodes, true)
     local held, reason, path, node = condition(ledger, members, false)
     if held then held, reason, path, node = condition(ledger, outsiders, false) end
     if not held then return report(name, nil, members, false, reason, path, node) end
     local allowed = core.allowed_time(name)
     if not allowed then return end
+    members = without_clients(name, members)
     held, reason, path, node = condition(ledger, members, true)
     -- Without an acknowledged update, there was nothing to lose.
     if held and not ledger.has_success then return core.is_vacuous(name, true) end
