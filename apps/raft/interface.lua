@@ -32,7 +32,7 @@ function M.is_too_long(command) return #benc.encode(command) > MAX_BYTES end
 -- The positions of the `members`, or else of the group `replicas`, or else of the first nodes.
 local function find_replicas(log, ignores_group)
   local positions = {}
-  if log._members then
+  if log._splay_members then
     for i, node in ipairs(log:members()) do
       positions[i] = node.position or nodes.find(job.nodes --[[@as splay.Node[] ]], node)
     end

@@ -6,14 +6,14 @@ return function(scribe)
   local pastry = require "pastry"
   local defaults = pastry.defaults() -- they follow the population, which may change until the join
   if scribe.p.over == "pastry" and not layer.find "pastry" then
-    pastry.new { members = scribe._members }
+    pastry.new { members = scribe._splay_members }
   end
   local ring = scribe:below()
   if not (ring.node and ring.node.forward) then
     error(("scribe cannot run over %s, which lacks the upcalls of Pastry"):format(ring.name), 0)
   end
   return ring, function()
-    local changes = { members = scribe._members }
+    local changes = { members = scribe._splay_members }
     for name, default in pairs(defaults) do
       if scribe.p[name] ~= default then changes[name] = scribe.p[name] end
     end

@@ -218,7 +218,7 @@ end
 function Layer:set_ready()
   if self.is_ready or self.is_stopped then return end
   self.is_ready = true
-  local settings = { members = self._members }
+  local settings = { members = self._splay_members }
   for name, value in pairs(self.p) do
     settings[name] = name == "over" and type(value) == "table" and value.name or value
   end
@@ -232,7 +232,7 @@ end
 ---
 --- Since: 0.5
 ---@return splay.messages.Node[]
-function Layer:members() return require("splay.layer_members").list(self._members) end
+function Layer:members() return require("splay.layer_members").list(self._splay_members) end
 
 --- Returns whether a node is one of the layer's members.
 ---
@@ -241,7 +241,9 @@ function Layer:members() return require("splay.layer_members").list(self._member
 --- Since: 0.5
 ---@param node splay.messages.Node|splay.Node|integer a node or its position
 ---@return boolean
-function Layer:is_member(node) return require("splay.layer_members").has(self._members, node) end
+function Layer:is_member(node)
+  return require("splay.layer_members").has(self._splay_members, node)
+end
 
 --- Returns the number of live members and this node's rank among them. The oldest member has rank
 --- 1. Use this function instead of `job.total`, which counts every node that ever joins when the
@@ -281,7 +283,7 @@ end
 ---@param count integer the maximum number of nodes to return
 ---@return splay.messages.Node[]
 function Layer:first_view(count)
-  if self._members then return require("splay.layer_members").draw(self, count) end
+  if self._splay_members then return require("splay.layer_members").draw(self, count) end
   return base.globals().require("splay.messages").nodes(count)
 end
 
@@ -386,6 +388,14 @@ function Layer:report_neighbours()
   each_missing(now, before, p.up)
 end
 
+-- Copies of the protocols of release 0.5.0 read `_members`, but a user's layer may own that field.
+---@param layer table
+---@param members table?
+local function set_members(layer, members)
+  layer._splay_members = members
+  if layer._members == nil then layer._members = members end
+end
+
 --- Returns the underlying layer selected by the `over` parameter. `over` can be a layer, the name
 --- of a running layer, or the name of a module, in which case the module is started. The two layers
 --- have the same `members`.
@@ -406,7 +416,7 @@ function Layer:below(...)
     if type(module) ~= "table" or type(module.start) ~= "function" then
       error(self.name .. " cannot run over " .. over .. ", which has no function `start`", 0)
     end
-    below = module.start { members = self._members }
+    below = module.start { members = self._splay_members }
   end
   for _, needed in ipairs { ... } do
     if type(below[needed]) ~= "function" then
@@ -414,13 +424,14 @@ function Layer:below(...)
       error(text:format(self.name, below.name or "this table", needed), 0)
     end
   end
-  local members = self._members
-  if members and not require("splay.layer_members").are_same(members, below._members) then
+  local members = self._splay_members
+  if members and not require("splay.layer_members").are_same(members, below._splay_members) then
     local text = "%s cannot run over %s, which has other `members`; start a second %s with "
       .. "another `name` on every member, and pass it as `over`"
     error(text:format(self.name, below.name, below.name), 0)
   end
-  self.p.over, self._members = below, below._members
+  self.p.over = below
+  set_members(self, below._splay_members)
   return below
 end
 
@@ -543,7 +554,7 @@ local function apply(self, settings)
     elseif value ~= "" then
       local members, problem = require("splay.layer_members").read(value)
       if problem then error(("setting `members` of %s: %s"):format(self.name, problem), 0) end
-      self._members = members
+      set_members(self, members)
     end
   end
 end

@@ -116,7 +116,7 @@ return function(layer, plain, default_timeout)
 
   function rpc.find_member(request)
     if is_start_of_job() then return nil end
-    local others = layer._members and layer:contacts(ASKED_NODES)
+    local others = layer._splay_members and layer:contacts(ASKED_NODES)
       or require("splay.nodes").random(ASKED_NODES)
     local answers = require("splay.parallel").ask(rpc, others, request, ANSWER_SECONDS)
     for i, node in ipairs(others) do

@@ -125,11 +125,11 @@ M.has = has
 ---@return integer[]? positions
 local function arguments(layer)
   local own = own_job().position
-  if not has(layer._members, own) then
+  if not has(layer._splay_members, own) then
     local text = "node %d starts %s, but isn't among its `members`"
     error(text:format(own, layer.name), 0)
   end
-  return node_count(), own, positions_of(layer._members)
+  return node_count(), own, positions_of(layer._splay_members)
 end
 
 ---@return string[] names of the groups behind NAT
@@ -179,7 +179,7 @@ function M.population(layer)
     local count, rank = core.population(total, own, positions)
     return count, rank, count
   end
-  local public, hidden = split_by_nat(layer._members)
+  local public, hidden = split_by_nat(layer._splay_members)
   local public_count, public_rank = core.population(total, own, public)
   local hidden_count, hidden_rank = core.population(total, own, hidden)
   local rank = public_rank <= public_count and public_rank or public_count + hidden_rank
@@ -192,7 +192,7 @@ end
 ---@return splay.messages.Node[]
 function M.draw(layer, count, among)
   local total, own, positions = arguments(layer)
-  if has_nat() then positions = split_by_nat(layer._members) end
+  if has_nat() then positions = split_by_nat(layer._splay_members) end
   local random = base.globals().math.random
   local drawn = core.draw(total, own, positions, random, count, among or total)
   for i, position in ipairs(drawn) do drawn[i] = node_at(position) end
