@@ -29,6 +29,7 @@ local M = {}
 local KEYS = 3 -- few, so that commands conflict
 local TRAFFIC_DECAY = 0.6 -- per second, so that a former leader's traffic soon stops counting
 local SLOW_HINT = "; if the network is slow, raise `timeout` and `limit`"
+local CRASH_HINT = "; if the protocol has no failover, set `crash=none`" .. SLOW_HINT
 local POLL_SECONDS = 0.1
 local COMMANDS_AFTER_CRASH = 12 -- of each node; a rotating leader may get its turn only later
 
@@ -251,9 +252,9 @@ end
 local function property()
   local all, after = {}, crashed and (" after the crash of replica %d"):format(crashed) or ""
   for position = 1, job.total do all[position] = nodes.in_job(position) end
-  local own = job.position
+  local own, hint = job.position, crashed and CRASH_HINT or SLOW_HINT
   if not is_finished then
-    return false, ("a client of node %d has no answer%s"):format(own, after .. SLOW_HINT), all
+    return false, ("a client of node %d has no answer%s"):format(own, after .. hint), all
   end
   local reports = parallel.each(all, function(node, position)
     return position == crashed or judge.call(node, "bench_report")
@@ -267,7 +268,7 @@ local function property()
   for position = 2, job.total do
     local problem = reports[position] and position ~= crashed and compare(position, reports, first)
     if problem then
-      return false, problem .. after .. (reports[position].is_finished and "" or SLOW_HINT), all
+      return false, problem .. after .. (reports[position].is_finished and "" or hint), all
     end
   end
   local count = reports[first].count
