@@ -13,6 +13,7 @@ local G = _G
 local type, error, pairs, rawget = type, error, pairs, rawget
 local tostring, setfenv, setmetatable = tostring, setfenv, setmetatable
 local find, gmatch, floor = string.find, string.gmatch, math.floor
+local concat, loadstring, pcall = table.concat, loadstring, pcall
 local real_io, real_os, real_package, traceback = io, os, package, debug.traceback
 
 -- Files --------------------------------------------------------------------------------------
@@ -95,6 +96,26 @@ end
 string.dump = core.dump
 G.io, G.os, G.debug = io, os, { traceback = traceback }
 
+-- Lua's `load`, for source text. `loadstring` refuses bytecode.
+function G.load(source, name, mode, environment)
+  if type(source) == "function" then
+    local pieces = {}
+    repeat
+      local ok, piece = pcall(source)
+      if not ok then return nil, piece end
+      if piece ~= nil and type(piece) ~= "string" and type(piece) ~= "number" then
+        return nil, "reader function must return a string"
+      end
+      pieces[#pieces + 1] = piece
+    until piece == nil or piece == ""
+    source, name = concat(pieces), name or "=(load)"
+  end
+  if mode and not find(mode, "t") then return nil, "attempt to load chunk with wrong mode" end
+  local chunk, reason = loadstring(source, name)
+  if not chunk then return nil, reason end
+  return type(environment) == "table" and setfenv(chunk, environment) or chunk
+end
+
 -- Modules ------------------------------------------------------------------------------------
 
 local loaded, preload = {}, {}
@@ -119,13 +140,12 @@ local LOADING = {}
 
 -- Modules that `splay.published` completes for the program.
 local COMPLETED = " crypto json socket socket.core splay.benc splay.bits splay.json splay.llenc"
-  .. " splay.luasocket splay.out splay.restricted_socket splay.socket_events "
+  .. " splay.luasocket splay.out splay.restricted_socket splay.socket_events splay.utils "
 
 local function complete(name, module)
   if find(COMPLETED, " " .. name .. " ", 1, true) then require "splay.published"(name, module) end
   return module
 end
-
 
 --- As Lua's, for the libraries of SPLAY, `package.preload`, the modules of the program and
 --- the native libraries of the job. Within `pcall`, any other module is an error.
@@ -156,9 +176,9 @@ function G.require(name)
     if reason then error("error loading module '" .. name .. "':\n\t" .. reason, 2) end
     loader = loader or core.shipped(name)
     if not loader then
-      local meant = core.refuse(name)
+      local meant, remedy = core.refuse(name)
       write(1, "[splay.sandbox] W: Require of " .. name .. " refused"
-        .. (meant and "; did you mean " .. meant .. "?" or "") .. "\n")
+        .. (meant and "; did you mean " .. meant .. "?" or remedy or "") .. "\n")
       return nil, "not permitted"
     end
   end

@@ -13,6 +13,13 @@ local numbers = setmetatable({}, { __mode = "k" })
 local filled = setmetatable({}, { __mode = "k" })
 -- By file without a number, such as a folder or a file that is only read: its name.
 local names = setmetatable({}, { __mode = "k" })
+-- Those of them that the program may have opened only to see whether they exist.
+local unread = setmetatable({}, { __mode = "k" })
+
+local function note_read(file)
+  if unread[file] then core.path(names[file], "r") end
+  unread[file] = nil
+end
 
 -- The methods of LuaJIT's files, and those of the files that the program opens.
 local plain
@@ -78,6 +85,8 @@ local function make_methods(file_type)
         local ok, reason, code = write_out(file)
         if not ok then return nil, reason, code end
         if moves then core.moved(numbers[file], name) end
+      elseif unread[file] and name ~= "seek" then
+        note_read(file)
       end
       return method(file, ...)
     end
@@ -134,21 +143,23 @@ return function(io, replaced)
       return replaced.open(name, mode)
     end
     name, mode = name .. "", mode or "r"
-    local path, reason, code = core.path(name, mode)
+    local path, reason, code = core.path(name, mode, true)
     if not path then return nil, reason, code end
     local file
     file, reason, code = replaced.open(path, mode)
     if not file then return nil, name .. sub(reason, #path + 1), code end
     numbers[file] = core.open(path, mode)
-    if not numbers[file] then names[file] = name end
+    if not numbers[file] then names[file], unread[file] = name, true end
     set_metatable(file, File)
     return file
   end
 
-  -- Opens a file for a function that raises an error if that fails.
-  function M.opened(name, mode)
-    local file, reason = M.open(name, mode)
+  -- Opens a file for a function that raises an error if that fails. It can be open already.
+  function M.opened(file, mode)
+    local reason
+    if type(file) == "string" then file, reason = M.open(file, mode) end
     if not file then error(reason, 3) end
+    note_read(file)
     return file
   end
 

@@ -24,7 +24,7 @@ function loadfile(...) return loaded().loadfile(...) end
 function dofile(...) return loaded().dofile(...) end
 
 function io.input(file)
-  if type(file) == "string" then file = loaded().opened(file, "r") end
+  if file then file = loaded().opened(file, "r") end
   return input(file)
 end
 

@@ -6,11 +6,13 @@ use std::borrow::Cow;
 use std::ffi::{CStr, CString, OsStr, c_char, c_int, c_void};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Once};
 
 use libc::{AT_FDCWD, FILE, mode_t};
 use splay_drivers::mirror;
 use splay_drivers::opened_files::{self, Use};
+use splay_reporters::warnings::warn;
+use splay_runtime::vm::Ctx;
 
 /// Calls the C library's own function of a name.
 macro_rules! call_original {
@@ -33,14 +35,14 @@ unsafe fn bytes<'a>(text: *const c_char) -> &'a [u8] {
 /// The name with which a hook calls the C library.
 enum Name {
     Given(*const c_char),
-    Mirrored(CString),
+    Replaced(CString),
 }
 
 impl Name {
     fn as_ptr(&self) -> *const c_char {
         match self {
             Name::Given(name) => *name,
-            Name::Mirrored(name) => name.as_ptr(),
+            Name::Replaced(name) => name.as_ptr(),
         }
     }
 }
@@ -59,9 +61,31 @@ unsafe fn note(name: *const c_char, file_use: Use) -> Name {
     match mirror::locate(path) {
         Cow::Borrowed(_) => Name::Given(name),
         Cow::Owned(path) => {
-            Name::Mirrored(CString::new(path.as_os_str().as_bytes()).expect("its parts are C strings"))
+            Name::Replaced(CString::new(path.as_os_str().as_bytes()).expect("its parts are C strings"))
         }
     }
+}
+
+/// Notes a shell command, and points it to the files that a simulated instance has written.
+///
+/// # Safety
+/// `command` is null or a C string that outlives the result.
+unsafe fn note_command(command: *const c_char) -> Name {
+    // SAFETY: as promised by the caller.
+    let text = unsafe { bytes(command) };
+    opened_files::note_command(text);
+    let adapted = Ctx::with_running(|cx| cx.disk()?.own_folder.as_ref()?.adapt_command(text));
+    let Some(adapted) = adapted.flatten().filter(|_| !command.is_null()) else { return Name::Given(command) };
+    if let Some(file) = adapted.stale {
+        static ONCE: Once = Once::new();
+        ONCE.call_once(|| {
+            warn(&format!(
+                "a shell command sees {} as it was before the run, unless the command names that file",
+                file.display()
+            ))
+        });
+    }
+    Name::Replaced(CString::new(adapted.text).expect("its parts are C strings"))
 }
 
 fn use_of_mode(mode: &[u8]) -> Use {
@@ -161,7 +185,8 @@ unsafe extern "C" fn splay_remove(name: *const c_char) -> c_int {
 unsafe extern "C" fn splay_system(command: *const c_char) -> c_int {
     // SAFETY: the argument is that of `system`.
     unsafe {
-        opened_files::note_command(bytes(command));
+        let prepared = note_command(command);
+        let command = prepared.as_ptr();
         call_original!(c"system", unsafe extern "C" fn(*const c_char) -> c_int, command)
     }
 }
@@ -170,7 +195,8 @@ unsafe extern "C" fn splay_system(command: *const c_char) -> c_int {
 unsafe extern "C" fn splay_popen(command: *const c_char, mode: *const c_char) -> *mut FILE {
     // SAFETY: the arguments are those of `popen`.
     unsafe {
-        opened_files::note_command(bytes(command));
+        let prepared = note_command(command);
+        let command = prepared.as_ptr();
         call_original!(
             c"popen",
             unsafe extern "C" fn(*const c_char, *const c_char) -> *mut FILE,

@@ -199,8 +199,7 @@ fn the_sandbox_holds_for_prompts() {
         "local events = require 'splay.events' events.run(function() events.sleep(3600) end)",
     );
     let run = start(&workspace, 1, &["--sandbox"]);
-    let outcome =
-        attach(&workspace, &["1", "-e", "os.execute, io.popen, loadfile, require('splay.utils')"]).ended(0);
+    let outcome = attach(&workspace, &["1", "-e", "os.execute, io.popen, loadfile, require('ffi')"]).ended(0);
     assert!(outcome.out.ends_with("\nnil\tnil\tnil\tnil\t\"not permitted\"\n"), "{outcome:?}");
     attach(&workspace, &["1", "-e", "\u{1b}LJ"]).ended(1);
     end(run);

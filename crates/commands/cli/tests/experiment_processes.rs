@@ -53,7 +53,7 @@ fn runs_end_with_their_experiment() {
             let running = workspace.start(&["experiment", "run", "e.toml"]);
             let process = computing(&workspace);
             let command = std::fs::read_to_string(format!("/proc/{process}/cmdline")).unwrap();
-            assert_eq!(command.contains("--trunk"), keys == forks);
+            assert_eq!(command.contains(r#""is_prefix":true"#), keys == forks);
             running.signal(signal);
             let outcome = running.wait();
             eventually("the run ends", || !is_alive(&process));

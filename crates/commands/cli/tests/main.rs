@@ -48,6 +48,7 @@ mod new;
 mod objstore;
 mod paper;
 mod plot;
+mod portable;
 mod reference;
 mod released;
 mod released_runs;

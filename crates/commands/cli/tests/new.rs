@@ -188,7 +188,10 @@ fn applications_are_copied_and_no_file_is_written_over() {
     let workspace = Workspace::new();
     workspace.write("pastry.lua", "mine");
     let outcome = splay(&workspace, &["apps", "copy", "scribe"]).ended(0);
-    assert!(outcome.out.starts_with("written: scribe.lua\nkept:    pastry.lua"), "{outcome:?}");
+    assert!(
+        outcome.out.starts_with("written: scribe.lua\n") && outcome.out.contains("kept:    pastry.lua"),
+        "{outcome:?}"
+    );
     assert!(
         workspace.read("scribe.lua").starts_with("-- Scribe, ") && workspace.read("pastry.lua") == "mine"
     );

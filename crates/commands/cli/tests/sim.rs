@@ -161,7 +161,7 @@ fn a_recording_is_replayed_and_looked_into() {
     let workspace = Workspace::with(TALK);
     Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "4", "--record", "app.rec", "-q"])).ended(0);
     let outcome = Outcome::of(workspace.splay(&["replay", "app.rec"])).ended(0);
-    assert!(outcome.err.starts_with("splay: as recorded: "), "{outcome:?}");
+    assert!(outcome.err.contains("splay: as recorded: "), "{outcome:?}");
 
     let words = ["replay", "app.rec", "--list", "--instance", "2", "--from", "1s", "--to", "2s"];
     let listed = Outcome::of(workspace.splay(&words)).ended(0).out;
@@ -246,7 +246,7 @@ fn faults_strike_as_the_script_says_and_are_replayed() {
     assert!(events.contains(r#""event":"fault","fault":"crash {4}","over":true"#), "{events}");
     assert_eq!(events.matches(r#""event":"started","instance":4"#).count(), 2, "{events}");
     let replayed = Outcome::of(workspace.splay(&["replay", "app.rec"])).ended(0);
-    assert!(replayed.err.starts_with("splay: as recorded: "), "{replayed:?}");
+    assert!(replayed.err.contains("splay: as recorded: "), "{replayed:?}");
 
     workspace.write("trouble.txt", "at 1s pause {9}\n");
     let outcome = Outcome::of(workspace.splay(&words)).ended(4);

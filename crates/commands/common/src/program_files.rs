@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use splay_drivers::{lua_files, opened_files};
+pub use splay_runtime::requires::module_files;
 use splay_runtime::requires::required;
 
 use crate::failure::Failure;
@@ -80,12 +81,6 @@ impl ProgramFiles {
 /// The folder of a program, as `require` writes it.
 pub fn folder_of(program: &Path) -> &Path {
     program.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
-/// The files in which `require` looks for a module, relative to the program's folder.
-pub fn module_files(module: &str) -> [String; 2] {
-    let path = module.replace('.', "/");
-    [format!("{path}.lua"), format!("{path}/init.lua")]
 }
 
 /// The modules in a folder that are layers. Other files stay on the user's machine, because a job can be public.

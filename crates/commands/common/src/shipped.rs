@@ -2,6 +2,7 @@
 //! file, or the name of one of these.
 
 mod contents;
+pub mod released;
 
 use std::fs;
 use std::io;
@@ -11,11 +12,19 @@ use std::sync::OnceLock;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use splay_model::similarity::most_similar;
-use splay_runtime::registry::bundled_files;
-pub use splay_runtime::registry::{bundled_file as file, bundled_module as module};
-use splay_runtime::requires::required;
+pub use splay_runtime::registry::bundled_module as module;
+use splay_runtime::registry::{bundled_file, bundled_files};
+use splay_runtime::requires::{module_files, required};
 
 use contents::{APPLICATIONS, FIGURE_FILES, digest};
+
+/// Files that load an application without `require`: as the default of `over`, or as an experiment's program.
+const NAMED_IN_SETTINGS: [(&str, &str); 4] = [
+    ("gossipsub.lua", "cyclon"),
+    ("rumor.lua", "cyclon"),
+    ("plumtree.lua", "hyparview"),
+    ("pbft/throughput.toml", "hotstuff"),
+];
 
 /// An application that comes with the command.
 #[derive(Debug)]
@@ -41,6 +50,14 @@ pub fn all() -> &'static [Application] {
 /// Finds an application by its name.
 pub fn find(name: &str) -> Option<&'static Application> {
     APPLICATIONS.binary_search_by_key(&name, |application| application.name).ok().map(|at| &APPLICATIONS[at])
+}
+
+/// The content of a file, by its path in apps/. A path such as `0.4.0/raft.lua` selects an earlier release.
+pub fn file(path: &str) -> Option<&'static [u8]> {
+    bundled_file(path).or_else(|| {
+        let (version, path) = path.split_once('/')?;
+        released::files_of(version)?.get(path).map(Vec::as_slice)
+    })
 }
 
 /// Returns names of applications that are similar to an unknown name.
@@ -121,16 +138,6 @@ impl Application {
         FIGURE_FILES.iter().filter(is_own)
     }
 
-    /// The files that it requires from the folder of another application.
-    pub fn borrowed_files(&self) -> impl Iterator<Item = &'static FigureFile> {
-        let own_folder = format!("{}/", self.name);
-        let modules = required(self.source.as_bytes()).names;
-        let paths: Vec<String> =
-            modules.iter().map(|module| format!("{}.lua", module.replace('.', "/"))).collect();
-        let is_required = move |name: &str| paths.iter().any(|path| path == name);
-        FIGURE_FILES.iter().filter(move |file| is_required(file.name) && !file.name.starts_with(&own_folder))
-    }
-
     /// The experiments among its files: the name of each, and the first paragraph of its comment.
     pub fn figures(&self) -> impl Iterator<Item = (&'static str, String)> {
         self.files().filter_map(|file| {
@@ -141,19 +148,25 @@ impl Application {
         })
     }
 
-    /// The applications that it requires as modules, and those that they require.
-    pub fn modules(&self) -> Vec<&'static Application> {
-        let mut found: Vec<&Application> = Vec::new();
-        let mut sources = vec![self.source];
-        while let Some(source) = sources.pop() {
-            for module in required(source.as_bytes()).names.iter().filter_map(|name| find(name)) {
-                if !found.iter().any(|known| known.name == module.name) {
-                    found.push(module);
-                    sources.push(module.source);
+    /// The paths in apps/ of everything that it and its experiments load, starting with its main file.
+    pub fn needed_files(&self) -> Vec<String> {
+        let mut paths = vec![format!("{}.lua", self.name)];
+        paths.extend(self.files().map(|file| file.name.to_owned()));
+        let mut next = 0;
+        while let Some(path) = paths.get(next) {
+            let source = if path.ends_with(".lua") { file(path) } else { None };
+            let mut modules = required(source.unwrap_or_default()).names;
+            modules.extend(
+                NAMED_IN_SETTINGS.iter().filter(|(user, _)| user == path).map(|(_, name)| name.to_string()),
+            );
+            for [path, _] in modules.iter().map(|name| module_files(name)) {
+                if file(&path).is_some() && !paths.contains(&path) {
+                    paths.push(path);
                 }
             }
+            next += 1;
         }
-        found
+        paths
     }
 }
 
@@ -223,6 +236,19 @@ fn shipped_name(path: &Path) -> Option<&'static str> {
 
 /// Folder with the applications as files: errors refer to their lines, and they require each other.
 static FOLDER: OnceLock<Result<PathBuf, String>> = OnceLock::new();
+
+/// Treats the folder in which a recorded run had the applications as this process's own, so that messages leave it out.
+pub fn adopt_folder(folder: &Path) {
+    FOLDER.get_or_init(|| Ok(folder.to_owned()));
+}
+
+/// The folder of the applications that a path is in, whichever release or process has written that folder.
+pub fn folder_around(path: &Path) -> Option<&Path> {
+    path.ancestors().find(|folder| {
+        let digest = folder.file_name().and_then(|name| name.to_str()?.strip_prefix("applications-"));
+        digest.is_some_and(|digest| digest.len() == 16 && u64::from_str_radix(digest, 16).is_ok())
+    })
+}
 
 fn folder() -> Result<&'static Path, String> {
     let found = FOLDER.get_or_init(|| {
@@ -298,14 +324,14 @@ mod tests {
 
     #[test]
     fn modules_come_with_those_that_require_them() {
-        let names = |name| {
-            let mut names: Vec<&str> =
-                find(name).expect("shipped").modules().iter().map(|m| m.name).collect();
-            names.sort_unstable();
-            names
+        let main_files = |name| {
+            let mut paths = find(name).expect("shipped").needed_files();
+            paths.retain(|path| !path.contains('/'));
+            paths.sort_unstable();
+            paths
         };
-        assert_eq!(names("splitstream"), ["pastry", "scribe"]);
-        assert_eq!(names("chord"), [""; 0]);
+        assert_eq!(main_files("splitstream"), ["pastry.lua", "scribe.lua", "splitstream.lua"]);
+        assert_eq!(main_files("chord"), ["chord.lua"]);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The engines of the `splay` command. [`run`] uses real sockets, [`sim`] virtual time,
 //! and [`replay`] repeats a recording. This crate knows no experiment, no hunt and no controller.
 //!
-//! Each module uses only those after it: `replay`, `sim`, `run`, `prompt`, `report`, `input`.
+//! Each module uses only those after it: `replay`, `sim`, `run`, `prompt`, `report`, `spec`, `input`.
 
 pub mod input;
 pub mod memory_guard;
@@ -10,6 +10,7 @@ pub mod replay;
 pub mod report;
 pub mod run;
 pub mod sim;
+pub mod spec;
 
 #[cfg(test)]
 use splay_lualib as _;

@@ -75,6 +75,7 @@ impl Factor {
     pub fn option(&self, engine: Engine) -> String {
         match (engine, self.name.as_str()) {
             _ if self.role == Role::Group => "--groups".to_owned(),
+            // The identifiers of stored runs contain this spelling.
             (Engine::Testbed, "for") => "--max-time".to_owned(),
             (_, name) => format!("--{}", name.replace('_', "-")),
         }

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use splay_engines::report::options::Options;
-use splay_engines::sim::args::SimArgs;
 use splay_engines::sim::options::scenario;
+use splay_engines::spec::RunSpec;
 use splay_model::scenario::FaultPlan;
 use splay_simulator::Simulation;
 
@@ -33,10 +32,10 @@ struct Variant {
 impl Variant {
     /// `None`: the run has an error, which it reports itself.
     fn of(loaded: &Loaded, index: usize, run: &PlannedRun) -> Option<Variant> {
-        let args = SimArgs::from_words(&loaded.words(run)[2..]).ok()?;
+        let args = loaded.sim_args(run).ok()?;
         let watches =
             args.record.is_some() || args.trace.is_some() || args.pcap.is_some() || args.page.is_some();
-        let options = Options::simulated(&args).ok()?;
+        let options = RunSpec::simulated(&args).ok()?;
         let scenario = scenario(&options).ok()?;
         // A file of faults can have rules of churn too.
         let has_own_churn = scenario.churn.is_some() && options.churn.is_none();
@@ -57,8 +56,7 @@ impl Variant {
 pub fn families(loaded: &Loaded, runs: &[&PlannedRun]) -> Vec<Family> {
     let mut alike: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (index, run) in runs.iter().enumerate() {
-        let is_common = |word: &&String| !word.starts_with("--faults=") && !word.starts_with("--for=");
-        let common: Vec<&String> = run.options.iter().filter(is_common).collect();
+        let common = run.options_of(|key| !["faults", "for"].contains(&key));
         alike.entry((run.seed, &run.app, common, &run.arguments)).or_default().push(index);
     }
     let variants = |members: Vec<usize>| {

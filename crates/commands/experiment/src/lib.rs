@@ -17,6 +17,7 @@ mod factor;
 mod families;
 mod file;
 mod interval;
+mod launch;
 mod level;
 mod loaded;
 mod location;

@@ -2,7 +2,6 @@
 //! runs.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
@@ -167,32 +166,6 @@ impl Loaded {
         self.planned = all_runs(&self.experiment, &self.programs, self.seeding);
         self.plan(self.seeding, &self.machines.clone());
         Ok(())
-    }
-
-    /// The command that makes a run, without where its results go.
-    pub fn words(&self, run: &PlannedRun) -> Vec<String> {
-        let engine = run.engine.command().to_owned();
-        let app = shipped::argument_of(&run.app);
-        let mut words = vec!["splay".to_owned(), engine, app];
-        words.extend(run.seed_words());
-        words.extend(run.mode.clone().filter(|_| !run.implies_mode));
-        words.extend(run.options.iter().cloned());
-        let mut words = self.with_inputs(words);
-        if !run.arguments.is_empty() {
-            words.push("--".to_owned());
-            words.extend(run.arguments.iter().cloned());
-        }
-        words
-    }
-
-    /// The arguments of the process of a run, with more options.
-    pub fn arguments(&self, run: &PlannedRun, more: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
-        let mut words: Vec<OsString> = self.words(run).into_iter().skip(1).map(OsString::from).collect();
-        // A file in this folder can have the name of an application.
-        words[1] = run.app.clone().into();
-        let split = words.iter().position(|word| word == "--").unwrap_or(words.len());
-        words.splice(split..split, more);
-        words
     }
 
     /// Options with the paths of the files that they name.

@@ -78,8 +78,7 @@ impl Loaded {
             (Some(target), _) => Some(target.identity(&NetworkArgs::default())),
             (None, Engine::Testbed) => {
                 // If the file names the controller, that is an option of the runs already.
-                let words = self.planned.iter().flat_map(|run| &run.options);
-                let in_file = words.into_iter().any(|word| word.starts_with("--controller="));
+                let in_file = self.planned.iter().any(|run| run.sets("controller"));
                 let stored = || self.stored_machines(engine).into_iter().next().flatten();
                 if in_file { None } else { self.cli.testbed_name().or_else(stored) }
             }

@@ -6,11 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clap::Parser;
-use splay_engines::report::options::Options;
-use splay_engines::run::args::{Jit, RunArgs};
-use splay_engines::sim::args::{LuaStates, SimArgs};
+use splay_engines::run::args::Jit;
+use splay_engines::sim::args::LuaStates;
 use splay_engines::sim::release;
+use splay_engines::spec::RunSpec;
 use splay_reporters::results::read_json;
 
 use crate::engine::Engine;
@@ -25,13 +24,6 @@ const SIZE_KEYS: [&str; 5] = ["instances", "groups", "churn", "faults", "twins"]
 
 /// The options with which a file varies the mode on purpose.
 const MODE_KEYS: [&str; 4] = ["lua_states", "jit", "sandbox", "memory"];
-
-#[derive(Parser)]
-#[command(no_binary_name = true)]
-struct RunLine {
-    #[command(flatten)]
-    run: RunArgs,
-}
 
 impl Loaded {
     /// Gives each planned run its mode. All levels of the file count, so that `--only` doesn't change it.
@@ -65,8 +57,7 @@ impl Loaded {
             let mode = known.entry((run.engine, &run.options)).or_insert_with(|| {
                 let (mode, options) = (self.mode_of(run, largest[&run.engine]), size_options(run));
                 // With a script, the size depends on the seed.
-                let has_script =
-                    options.iter().any(|word| word.starts_with("--churn") || word.starts_with("--faults"));
+                let has_script = run.sets("churn") || run.sets("faults");
                 let is_implied = !has_script && mode == self.mode_of(run, sizes[&(run.engine, options)]);
                 (mode, is_implied)
             });
@@ -79,15 +70,14 @@ impl Loaded {
 
     /// `None`: the run has no modes, or an error that it reports itself.
     fn instances_of(&self, run: &PlannedRun) -> Option<u32> {
-        let words = &self.words(run)[2..];
         let options = match run.engine {
             Engine::Sim => {
-                let mut args = SimArgs::from_words(words).ok()?;
+                let mut args = self.sim_args(run).ok()?;
                 // It would be refused at a size that gets a shared state only from this module.
                 args.world.garbage = None;
-                Options::simulated(&args).ok()?
+                RunSpec::simulated(&args).ok()?
             }
-            Engine::Run => splay_engines::run::prepare(&RunLine::try_parse_from(words).ok()?.run).ok()?.1,
+            Engine::Run => splay_engines::run::prepare(&self.run_args(run).ok()?).ok()?.1,
             Engine::Testbed => return None,
         };
         Some(options.instances)
@@ -96,13 +86,12 @@ impl Loaded {
     /// `None`: the file has chosen the mode, or the engine has only one.
     fn mode_of(&self, run: &PlannedRun, largest: u32) -> Option<String> {
         // A file's `auto` asks for each run's own choice.
-        if run.options.iter().any(|word| word.starts_with("--lua-states=") || word.starts_with("--jit=")) {
+        if run.sets(if run.engine == Engine::Sim { "lua_states" } else { "jit" }) {
             return None;
         }
-        let words = &self.words(run)[2..];
         match run.engine {
             Engine::Sim => {
-                let instance = SimArgs::from_words(words).ok()?.world.instance;
+                let instance = self.sim_args(run).ok()?.world.instance;
                 Some(lua_states_word(LuaStates::automatic(
                     largest,
                     instance.sandbox,
@@ -110,7 +99,7 @@ impl Loaded {
                 )))
             }
             Engine::Run => {
-                let instance = RunLine::try_parse_from(words).ok()?.run.instance;
+                let instance = self.run_args(run).ok()?.instance;
                 Some(jit_word(Jit::automatic(largest, instance.sandbox)))
             }
             Engine::Testbed => None,
@@ -159,7 +148,7 @@ impl Loaded {
 }
 
 fn size_options(run: &PlannedRun) -> Vec<&String> {
-    run.options.iter().filter(|word| SIZE_KEYS.iter().any(|key| word[2..].starts_with(key))).collect()
+    run.options_of(|key| SIZE_KEYS.contains(&key))
 }
 
 fn lua_states_word(mode: LuaStates) -> String {

@@ -30,12 +30,16 @@ pub struct PlannedRun {
     pub seeding: Seeding,
     /// Repeats a run of an earlier release, whose seeds were not independent.
     pub has_plain_seed: bool,
+    /// The release that made the archived run which this one repeats.
+    pub repeated_release: Option<String>,
     /// Name of each factor's level. Equal levels have the same name. A key that only other levels set has an empty one.
     pub levels: Combination,
     pub app: PathBuf,
     pub program: Arc<Program>,
     /// Words of its command line after the program, without `--seed`.
     pub options: Vec<String>,
+    /// The key in the experiment's file for each of these words.
+    pub keys: Vec<String>,
     /// Arguments of the program.
     pub arguments: Vec<String>,
     /// See [`Machines`]. `None`: a simulation, or nobody has recorded them.
@@ -132,7 +136,16 @@ fn planned(experiment: &Experiment, programs: &Programs, chosen: &[&Setting]) ->
         match factor.role {
             Role::Argument => run.arguments.push(format!("{}={}", factor.name, level.value)),
             Role::App => run.app = PathBuf::from(&level.value),
-            Role::Option | Role::Group => run.options.extend(option_word(run.engine, factor, level)),
+            Role::Option | Role::Group => {
+                if let Some(word) = option_word(run.engine, factor, level) {
+                    run.options.push(word);
+                    run.keys.push(if factor.role == Role::Group {
+                        "groups".to_owned()
+                    } else {
+                        factor.name.replace('-', "_")
+                    });
+                }
+            }
             Role::Engine => {}
             Role::Together => unreachable!("its levels have been replaced by what they set"),
         }
@@ -145,6 +158,16 @@ impl PlannedRun {
     /// Number of instances, which decides how long the run takes.
     pub fn instances(&self) -> u64 {
         self.levels.get("instances").and_then(|text| text.parse().ok()).unwrap_or(1)
+    }
+
+    /// Whether the experiment gives this run a value for a key, such as `churn`.
+    pub fn sets(&self, key: &str) -> bool {
+        self.keys.iter().any(|own| own == key)
+    }
+
+    /// The options whose keys pass a test.
+    pub fn options_of(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<&String> {
+        self.keys.iter().zip(&self.options).filter(|(key, _)| is_wanted(key)).map(|(_, word)| word).collect()
     }
 
     /// The options that give the engine its seed.

@@ -2,7 +2,6 @@
 //! starts processes and stores results.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ffi::OsString;
 use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -21,6 +20,7 @@ use splay_drivers::system::memory::available_memory;
 use splay_engines::report::loaded_program::FrozenFiles;
 use splay_engines::sim::fork::adopt_orphans;
 use splay_engines::sim::prefix::{ForkAnswer, ForkRequest};
+use splay_engines::sim::task::SimTask;
 use splay_machines::RemoteEvent;
 
 use crate::engine::Engine;
@@ -254,13 +254,13 @@ impl Execution<'_> {
         let Runner { loaded, signals, check_first, .. } = *self.runner;
         match action {
             Action::Claim(run) => return self.claim(run).map(Some),
-            Action::Start(Process::Run(run)) => self.start_run(run)?,
+            Action::Start(Process::Run(run)) => return self.start_run(run),
             Action::Start(Process::Parent(family)) => self.start_parent(family)?,
             Action::Fork { family, run, at } => {
                 let folder = self.begin(run)?;
-                let words = arguments(loaded, self.runs[run], &folder).split_off(1);
+                let task = loaded.task(self.runs[run], &folder.join(RESULTS))?;
                 let [errors, opened_files] = [ERRORS, OPENED_FILES].map(|name| folder.join(name).into());
-                self.pool.send(Process::Parent(family), &ForkRequest { at, words, errors, opened_files });
+                self.pool.send(Process::Parent(family), &ForkRequest { at, task, errors, opened_files });
             }
             Action::Stop(process) => match (self.location.pool(), process) {
                 (Some(pool), Process::Run(run)) => pool.stop(run),
@@ -332,31 +332,43 @@ impl Execution<'_> {
         Ok(self.in_flight[&run].folder.clone())
     }
 
-    fn start_run(&mut self, run: usize) -> Result<(), Failure> {
+    /// A run whose options don't work with its seed fails immediately, and this returns its exit.
+    fn start_run(&mut self, run: usize) -> Result<Option<Event>, Failure> {
         let folder = self.begin(run)?;
         let (loaded, planned) = (self.runner.loaded, self.runs[run]);
+        let launch = match loaded.launch(planned, matches!(self.location, Location::Testbed(_))) {
+            Ok(launch) => launch,
+            Err(failure) => {
+                loaded.store.write(&folder.join(ERRORS), format!("splay: {failure}\n").as_bytes())?;
+                let exit = ExitStatus::from_raw(libc::W_EXITCODE(failure.status().into(), 0));
+                self.in_flight.get_mut(&run).expect("it has begun").exit = Some(exit);
+                return Ok(Some(Event::Exited(Process::Run(run))));
+            }
+        };
         if let Some(pool) = self.location.pool() {
+            let paths = launch.possible_paths();
             let returned = (stored_files(&planned.app), folder);
-            pool.start(run, |folder| arguments(loaded, planned, folder), Some(returned))?;
+            pool.start(run, |folder| launch.arguments(folder.join(RESULTS)), &paths, Some(returned))?;
             self.in_flight.get_mut(&run).expect("it has begun").host =
                 pool.machine_of(run).map(str::to_owned);
-            return Ok(());
+            return Ok(None);
         }
         let create = |name| {
             let path = folder.join(name);
             File::create(&path).map_err(|source| Failure::Write { path, source })
         };
         let mut command = self.runner.command(&folder)?;
-        command.args(arguments(loaded, planned, &folder)).envs(self.location.variables());
+        command.args(launch.arguments(folder.join(RESULTS))).envs(self.location.variables());
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(create(ERRORS)?);
-        self.pool.start(Process::Run(run), command)
+        self.pool.start(Process::Run(run), command)?;
+        Ok(None)
     }
 
     fn start_parent(&mut self, family: usize) -> Result<(), Failure> {
         let (loaded, run) = (self.runner.loaded, self.runs[self.families[family].parent]);
         let folder = loaded.store.aside(&parent_folder(family))?;
         let mut command = self.runner.command(&folder)?;
-        command.args(loaded.arguments(run, ["--trunk".into(), "--runs".into(), folder.into()]));
+        command.args(SimTask { is_prefix: true, ..loaded.task(run, &folder)? }.arguments());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         self.pool.start(Process::Parent(family), command)
     }
@@ -385,12 +397,6 @@ impl Execution<'_> {
             line
         });
     }
-}
-
-fn arguments(loaded: &Loaded, run: &PlannedRun, folder: &Path) -> Vec<OsString> {
-    let follow: &[&str] = if run.engine == Engine::Testbed { &["--wait", "--kill-on-exit"] } else { &[] };
-    let options = follow.iter().chain(&["--quiet", "--no-progress", "--runs"]).map(OsString::from);
-    loaded.arguments(run, options.chain([folder.join(RESULTS).into()]))
 }
 
 fn parent_folder(family: usize) -> String {

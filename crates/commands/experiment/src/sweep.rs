@@ -150,8 +150,7 @@ impl<'a> Sweep<'a> {
         let jobs =
             runs.iter().filter(|run| run.engine == Engine::Testbed && self.options.machines.on.is_some());
         // With a churn script, the size depends on the seed.
-        let has_churn = |run: &PlannedRun| run.options.iter().any(|word| word.starts_with("--churn"));
-        let distinct = jobs.filter(|run| has_churn(run) || seen.insert((&run.app, &run.options)));
+        let distinct = jobs.filter(|run| run.sets("churn") || seen.insert((&run.app, &run.options)));
         let largest = distinct.filter_map(|run| loaded.cli.seats_of(&loaded.words(run))).max();
         largest.unwrap_or_default().saturating_mul(self.options.jobs(Engine::Testbed) as u32)
     }

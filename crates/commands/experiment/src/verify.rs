@@ -150,6 +150,7 @@ fn find_runs(loaded: &mut Loaded, archived: &Archived) -> Vec<Option<String>> {
             run.options.push(release::EARLIER_NETWORK.to_owned());
             run.has_plain_seed = true;
         }
+        run.repeated_release = Some(archived.release(id).to_owned());
         let name = archived.index.as_ref().and_then(|index| index.program_names.get(id));
         run.options.extend(name.map(|name| format!("--program-name={name}")));
         // An archive must not add arbitrary options.

@@ -48,7 +48,7 @@ use splay_common::hints::syntax_hint;
 use splay_runtime::program::{Program, ProgramError};
 
 pub use self::facts::Facts;
-pub use self::runtime::{RuntimeNames, RuntimeQuery, is_library, query_runtime};
+pub use self::runtime::{OWN_MODULE, RuntimeNames, RuntimeQuery, hides_library, is_library, query_runtime};
 pub use self::surroundings::{FactIndex, Surroundings};
 pub use self::tree::Position;
 
@@ -195,7 +195,7 @@ struct Parsed {
 }
 
 impl Source {
-    /// Parses a source. `name` appears in no message.
+    /// Parses a source. `name` is its path, and appears in no message.
     pub fn read(name: &str, bytes: &[u8]) -> Source {
         let text = text_of(bytes);
         let nbdkit = host::is_nbdkit(&text);
@@ -210,7 +210,7 @@ impl Source {
             Err(other) => Err(syntax(&other.to_string(), &text)),
             Ok(_) => {
                 let (plain, bit_operators) = operators::replace(&plain);
-                let tree = lower::read(&plain).map(|chunk| {
+                let tree = lower::read(&plain, name.as_ref()).map(|chunk| {
                     let names = Names::of(&chunk);
                     (chunk, names)
                 });

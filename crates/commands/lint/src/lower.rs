@@ -1,25 +1,35 @@
 //! Converts source text to a [`Chunk`]. `full_moon` parses; this file resolves each name to a variable.
 
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use full_moon::LuaVersion;
 use full_moon::ast::{self, Expression, LastStmt, Stmt};
 use full_moon::node::Node;
 use full_moon::tokenizer::{Symbol, TokenReference, TokenType};
+use splay_runtime::vm::can_be_replaced;
 
 use crate::tree::{
     Block, Call, Chunk, Expr, ExprKind, Function, Item, Local, LocalInfo, Op, Position, Stat, StatKind,
 };
+use crate::{OWN_MODULE, hides_library};
 
 /// Parses a source that the runtime accepts. `None`: it uses syntax that only LuaJIT has.
-pub fn read(source: &str) -> Option<Chunk> {
+pub fn read(source: &str, file: &Path) -> Option<Chunk> {
     let ast = full_moon::parse_fallible(source, LuaVersion::lua52().with_luajit()).into_result().ok()?;
-    let mut lowering = Lowering { locals: Vec::new(), scopes: vec![Vec::new()], function: 0, functions: 1 };
+    let mut lowering = Lowering {
+        file: file.to_owned(),
+        locals: Vec::new(),
+        scopes: vec![Vec::new()],
+        function: 0,
+        functions: 1,
+    };
     let body = lowering.block(ast.nodes());
     Some(Chunk { body, locals: lowering.locals })
 }
 
 struct Lowering {
+    file: PathBuf,
     locals: Vec<LocalInfo>,
     /// Visible variables by block.
     scopes: Vec<Vec<Local>>,
@@ -233,13 +243,25 @@ impl Lowering {
                 }
                 ast::Suffix::Call(ast::Call::AnonymousCall(arguments)) => {
                     let arguments = self.arguments(arguments);
-                    let call = Call { callee: expr, method: None, arguments };
+                    let mut call = Call { callee: expr, method: None, arguments };
+                    self.mark_own_module(&mut call);
                     Expr { at: begin, kind: ExprKind::Call(Box::new(call)) }
                 }
                 _ => expr,
             };
         }
         expr
+    }
+
+    /// Adds [`OWN_MODULE`] to the name in a `require`, if a file beside this one replaces that library.
+    fn mark_own_module(&self, call: &mut Call) {
+        if matches!(&call.callee.kind, ExprKind::Global(name) if name == "require")
+            && let [Expr { kind: ExprKind::Text(name), .. }] = &mut call.arguments[..]
+            && can_be_replaced(name)
+            && hides_library(&self.file, name)
+        {
+            name.insert_str(0, OWN_MODULE);
+        }
     }
 
     fn arguments(&mut self, arguments: &ast::FunctionArgs) -> Vec<Expr> {

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use splay_model::seed::Seed;
 use splay_runtime::host::{InstanceConfig, InstanceMode, OutputStream};
 use splay_runtime::program::Program;
 use splay_runtime::registry::{native_modules, sources};
+use splay_runtime::requires::module_files;
 use splay_runtime::standalone::ProgramOutput;
 use splay_services::Scripts;
 use splay_simulator::simulate_program;
@@ -118,6 +119,15 @@ pub fn is_library(name: &str) -> bool {
     library_names().any(|library| library == name)
 }
 
+/// Precedes the name of a user's module that replaces a library, so that no lint takes it for that library.
+pub const OWN_MODULE: &str = "own:";
+
+/// Whether another file beside `file` has the name of this library.
+pub fn hides_library(file: &Path, name: &str) -> bool {
+    let is_other_file = |path: &String| !file.ends_with(path) && file.with_file_name(path).is_file();
+    sources().iter().any(|(library, _)| *library == name) && module_files(name).iter().any(is_other_file)
+}
+
 /// Names of all modules that the runtime itself can load.
 pub fn library_names() -> impl Iterator<Item = &'static str> {
     let native = native_modules().iter().map(|module| module.name);
@@ -133,7 +143,11 @@ pub fn query_runtime(query: &RuntimeQuery) -> Result<RuntimeNames, Failure> {
     };
     let plain = |name: &str| name.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ');
     query.libraries.iter().for_each(|name| line("library", &[name]));
-    query.others.iter().filter(|name| plain(name)).for_each(|name| line("other", &[name]));
+    query
+        .others
+        .iter()
+        .filter(|name| plain(name) && !name.starts_with(OWN_MODULE))
+        .for_each(|name| line("other", &[name]));
     if let Some(scripts) = query.scripts {
         line("script", &[&(scripts.globals)()?]);
     }

@@ -89,6 +89,7 @@ impl RemotePool {
         &mut self,
         key: usize,
         arguments: impl FnOnce(&Path) -> Vec<OsString>,
+        possible_paths: &[OsString],
         returned: Option<(ReturnedFiles, PathBuf)>,
     ) -> Result<(), Failure> {
         let mut used = vec![0; self.machines.count()];
@@ -98,7 +99,8 @@ impl RemotePool {
         self.last_task += 1;
         let task = self.last_task;
         let arguments = arguments(&task_folder(&agent.hello.folder, task));
-        self.files.send_named(machine, &arguments, &|order| agent.orders.send(order))?;
+        self.files
+            .send_named(machine, &[&arguments, possible_paths].concat(), &|order| agent.orders.send(order))?;
         let (working_folder, (returned, destination)) =
             (self.files.working_folder.clone().into(), returned.unzip());
         agent.orders.send(Order::Start { task, working_folder, arguments, returned });

@@ -53,6 +53,12 @@ pub fn required(source: &[u8]) -> Requires {
     Requires { has_computed: uses > names.len(), names }
 }
 
+/// The files in which `require` looks for a module, relative to the program's folder.
+pub fn module_files(module: &str) -> [String; 2] {
+    let path = module.replace('.', "/");
+    [format!("{path}.lua"), format!("{path}/init.lua")]
+}
+
 /// Whether a module has a call such as `layer.new("NAME", ...)`.
 pub fn defines_layer(source: &[u8], name: &str) -> bool {
     let has_name = |arguments: &str| {

@@ -257,7 +257,7 @@ fn the_sandbox_holds() {
     let folder = tempfile::tempdir().unwrap();
     let sandbox = SandboxConfig::new(folder.path().to_owned());
     let mut host = Host::with(IDLE, InstanceMode::Sandboxed(sandbox), Some(20 << 20));
-    host.gives("os.execute, io.popen, ffi, loadfile, load", &["nil"; 5]);
+    host.gives("os.execute, io.popen, ffi, loadfile, dofile", &["nil"; 5]);
     host.gives("pcall(string.dump, print)", &["false", "\"unable to dump given function\""]);
     host.gives("getfenv(1) == _G", &["true"]);
     assert!(host.fails("\u{1b}LJ\u{2}").contains("bytecode"));
@@ -267,7 +267,7 @@ fn the_sandbox_holds() {
     host.evaluate("t = nil collectgarbage()");
     host.gives("1", &["1"]);
     let completion = host.worker.complete(1, "require 'splay.u");
-    assert_eq!(completion.candidates, ["splay.urpc"]);
+    assert_eq!(completion.candidates, ["splay.urpc", "splay.utils"]);
     // Globals that the program has changed do not affect evaluations.
     host.evaluate("tostring, type, pairs, print = nil, nil, nil, nil");
     host.gives("{1, a = {2}}", &["{1, a = {2}}"]);

@@ -21,7 +21,8 @@ const OWN_FILES: &str = "/proc";
 pub enum Origin {
     /// A file, by the path under which it was opened.
     File(PathBuf),
-    /// A module that is built into the command, by its path in apps/.
+    /// A module that is built into the command, by its path in apps/. Another release's version is in a folder named after
+    /// that release.
     Shipped(String),
 }
 
@@ -78,9 +79,23 @@ pub fn load(path: &Path, module: Option<&str>) -> io::Result<Vec<u8>> {
     Ok(source)
 }
 
+/// By path in apps/: the name in [`Origin::Shipped`], and the text.
+static OTHER_SHIPPED: Mutex<BTreeMap<String, (String, &'static [u8])>> = Mutex::new(BTreeMap::new());
+
+/// Replaces a shipped module with the one that another release or build had, for the rest of this process.
+pub fn replace_shipped(release: &str, path: &str, source: &'static [u8]) {
+    let mut others = OTHER_SHIPPED.lock().unwrap_or_else(PoisonError::into_inner);
+    others.insert(path.to_owned(), (format!("{release}/{path}"), source));
+}
+
 /// Returns the text of a shipped module in order to run it. `built_in` is this build's text, which a frozen one replaces.
 pub fn load_shipped(module: &str, built_in: Option<&'static [u8]>) -> io::Result<Option<Cow<'static, [u8]>>> {
-    let origin = Origin::Shipped(format!("{}.lua", module.replace('.', "/")));
+    let path = format!("{}.lua", module.replace('.', "/"));
+    let other = OTHER_SHIPPED.lock().unwrap_or_else(PoisonError::into_inner).get(&path).cloned();
+    let (origin, built_in) = match other {
+        Some((name, source)) if Some(source) != built_in => (Origin::Shipped(name), Some(source)),
+        _ => (Origin::Shipped(path), built_in),
+    };
     let source = match frozen() {
         Some(frozen) => opened_files::unlisted(|| match built_in {
             Some(source) => frozen.keep(&origin, source).map(Some),

@@ -14,7 +14,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use rustix::fs::{Mode, OFlags};
 
-use crate::caller;
+use crate::{caller, stand_ins};
 
 /// The environment variable with the agent's folder.
 pub const VARIABLE: &str = "SPLAY_AGENT";
@@ -45,6 +45,9 @@ pub fn within(agent_folder: &Path, path: &Path) -> PathBuf {
 
 /// Returns the path under which this machine has a file. If an instance runs, it waits until the file is there.
 pub fn locate(path: &Path) -> Cow<'_, Path> {
+    if let Some(stand_in) = stand_ins::find(path) {
+        return stand_in.to_owned().into();
+    }
     let Some(folder) = AGENT_FOLDER.get() else { return path.into() };
     if path.starts_with(folder) || KERNEL_FOLDERS.iter().any(|folder| path.starts_with(folder)) {
         return path.into();

@@ -107,6 +107,8 @@ struct FileList {
     /// Folders and patterns, at their first use.
     listings: BTreeMap<PathBuf, Stamp>,
     variables: Variables,
+    /// See [`note_output_folder`].
+    output_folders: BTreeSet<PathBuf>,
 }
 
 struct Entry {
@@ -122,7 +124,7 @@ impl FileList {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         let started = (now.as_secs() as i64, now.subsec_nanos().into());
         let (files, listings, variables) = Default::default();
-        FileList { started, has_children: false, files, listings, variables }
+        FileList { started, has_children: false, files, listings, variables, output_folders: BTreeSet::new() }
     }
 
     fn add(&mut self, path: &Path, file_use: Use) {
@@ -270,19 +272,27 @@ pub(crate) fn unlisted<T>(read: impl FnOnce() -> T) -> T {
     result
 }
 
+/// The parts of a shell command that can name a file.
+pub(crate) fn words_of(command: &[u8]) -> impl Iterator<Item = &Path> {
+    let words = command.split(|byte| SHELL_SEPARATORS.contains(byte));
+    // A name with spaces is in quotes.
+    let quoted = [b'"', b'\''].map(|quote| command.split(move |byte| *byte == quote).skip(1).step_by(2));
+    words
+        .chain(quoted.into_iter().flatten())
+        .filter(|word| !word.is_empty())
+        .map(|word| Path::new(OsStr::from_bytes(word)))
+}
+
 /// Adds the words of a shell command that the running instance is about to start, because each can name a file.
 pub fn note_command(command: &[u8]) {
     mirror::note_command(command);
     if LIST.get().is_none() || !caller::is_instance() {
         return;
     }
-    let words = command.split(|byte| SHELL_SEPARATORS.contains(byte));
-    // A name with spaces is in quotes.
-    let quoted = [b'"', b'\''].map(|quote| command.split(move |byte| *byte == quote).skip(1).step_by(2));
-    for word in words.chain(quoted.into_iter().flatten()).map(|word| Path::new(OsStr::from_bytes(word))) {
+    for word in words_of(command) {
         if word.is_dir() {
             note_listing(word);
-        } else if !word.as_os_str().is_empty() && Stamp::of(word) != Stamp::Special {
+        } else if Stamp::of(word) != Stamp::Special {
             note(word, Use::Command);
         }
     }
@@ -290,6 +300,26 @@ pub fn note_command(command: &[u8]) {
     if let Some(mut list) = list() {
         list.has_children = true;
     }
+}
+
+/// Notes a folder that has to exist, because a simulated instance creates a file in its own copy of it.
+pub(crate) fn note_output_folder(path: &Path) {
+    if let Some(mut list) = list() {
+        list.output_folders.insert(path.to_owned());
+    }
+}
+
+/// See [`note_output_folder`].
+pub fn output_folders() -> Vec<PathBuf> {
+    list().map_or(Vec::new(), |list| list.output_folders.iter().cloned().collect())
+}
+
+/// The input files that instances have opened or looked for themselves, without those that only their shell commands name.
+pub fn read_by_instances() -> Vec<OpenedFile> {
+    let Some(list) = list() else { return Vec::new() };
+    let mut files = list.inputs();
+    files.retain(|file| list.files.get(Path::new(&file.path)).is_some_and(|entry| entry.was_read));
+    files
 }
 
 /// The inputs of the instances so far.

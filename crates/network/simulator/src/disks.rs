@@ -50,7 +50,7 @@ impl InstanceDisks {
         }
         let single = users.into_values().filter_map(|mut users| users.pop().filter(|_| users.is_empty()));
         let is_result = |(path, file_use): &(PathBuf, FileUse)| {
-            file_use.writes && !file_use.reads && file_use.name.is_relative() && path.is_file()
+            file_use.is_output() && file_use.name.is_relative() && path.is_file()
         };
         single.filter(is_result).collect()
     }
@@ -59,7 +59,7 @@ impl InstanceDisks {
     pub(crate) fn has_state_in_files(&self) -> bool {
         for folder in self.disks.values().filter_map(|(disk, _)| disk.own_folder.as_ref()) {
             for (path, file_use) in folder.uses() {
-                if file_use.writes && file_use.reads && folder.path_within(&path).is_file() {
+                if file_use.writes && !file_use.is_output() && folder.path_within(&path).is_file() {
                     return true;
                 }
             }

@@ -80,9 +80,14 @@ impl TryFrom<f64> for Seconds {
 }
 
 impl Words {
+    /// The file in which a program can have its words.
+    pub fn path_beside(program: &Path) -> PathBuf {
+        program.with_extension("").join("words.json")
+    }
+
     /// Reads the file beside a program, if there is one: `raft/words.json` beside `raft.lua`.
     pub fn beside(program: &Path) -> Result<Option<Words>, WordsError> {
-        let path = program.with_extension("").join("words.json");
+        let path = Words::path_beside(program);
         let text = match std::fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {

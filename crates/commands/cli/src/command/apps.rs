@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use splay_common::failure::Failure;
-use splay_common::shipped::{Application, all, find, similar_names};
+use splay_common::shipped::{all, find, similar_names};
 
 use super::new::write_new;
 
@@ -20,7 +20,7 @@ Examples:
                                reproduce one of those figures, alongside the paper's values
   splay apps copy chord        copy chord.lua and its experiments here, so you can edit them
 
-A file with the same name in the current folder takes precedence over the application. `copy` never
+A bare name such as `chord` runs the bundled application, and `chord.lua` your copy. `copy` never
 overwrites a file. See docs/reference/applications.md for each application's parameters and output.
 
 Exit status: 0 success, 2 usage error or no such application, 6 a file already exists or can't be
@@ -115,21 +115,11 @@ fn show(name: &str) -> Result<String, Failure> {
 
 fn copy(name: &str) -> Result<String, Failure> {
     let application = find(name).ok_or_else(|| Failure::Usage(unknown(name)))?;
-    let write = |application: &Application| {
-        let path = PathBuf::from(application.name).with_extension("lua");
-        write_new(&path, application.source).map(|()| path)
-    };
-    let path = write(application)?;
+    let path = PathBuf::from(application.name).with_extension("lua");
+    write_new(&path, application.source)?;
     let mut text = format!("written: {}\n", path.display());
-    for module in application.modules() {
-        // The user may have changed an existing module.
-        text.push_str(&match Path::new(module.name).with_extension("lua").symlink_metadata() {
-            Ok(_) => format!("kept:    {}.lua, which it requires, is there already\n", module.name),
-            Err(_) => format!("written: {}, which it requires\n", write(module)?.display()),
-        });
-    }
-    for file in application.files().chain(application.borrowed_files()) {
-        let path = Path::new(file.name);
+    for name in &application.needed_files()[1..] {
+        let path = Path::new(name);
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder)
                 .map_err(|source| Failure::Write { path: folder.to_owned(), source })?;
@@ -137,7 +127,7 @@ fn copy(name: &str) -> Result<String, Failure> {
         match path.symlink_metadata() {
             Ok(_) => writeln!(text, "kept:    {}, which is there already", path.display()),
             Err(_) => {
-                let write = std::fs::write(path, file.content);
+                let write = std::fs::write(path, splay_common::shipped::file(name).expect("a bundled file"));
                 write.map_err(|source| Failure::Write { path: path.to_owned(), source })?;
                 writeln!(text, "written: {}", path.display())
             }

@@ -13,7 +13,8 @@ use splay_common::excerpt::{excerpt, on_one_line};
 use splay_common::failure::{Failure, print_status};
 use splay_common::shipped::{self, program};
 use splay_lint::{
-    FactIndex, Finding, FindingKind, RuntimeNames, RuntimeQuery, Severity, Source, is_library, query_runtime,
+    FactIndex, Finding, FindingKind, OWN_MODULE, RuntimeNames, RuntimeQuery, Severity, Source, is_library,
+    query_runtime,
 };
 use splay_runtime::program::ProgramError;
 use splay_runtime::vm::suggest_library;
@@ -216,7 +217,7 @@ fn required_files(path: &Path, source: &Source) -> (Vec<PathBuf>, bool) {
     let folder = path.parent().unwrap_or(Path::new(""));
     let (mut files, mut has_others) = (Vec::new(), false);
     for (name, _) in source.facts().map_or(&[][..], |facts| &facts.requires) {
-        let inner = name.replace('.', "/");
+        let inner = name.trim_start_matches(OWN_MODULE).replace('.', "/");
         if is_library(name) || inner.is_empty() || inner.starts_with('/') {
             continue;
         }

@@ -458,7 +458,7 @@ pub struct KillArgs {
     /// Record this reason with the job.
     #[arg(long, value_name = "TEXT", default_value = "")]
     reason: String,
-    /// Time allowed for job.on_stop, up to 1h [default: the job's --grace-time].
+    /// Time allowed for job.on_stop, up to 1h [default: the job's --grace].
     #[arg(long, value_name = "TIME", value_parser = splay_model::quantity::duration)]
     grace: Option<Duration>,
     #[command(flatten)]

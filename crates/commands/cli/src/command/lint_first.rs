@@ -14,6 +14,7 @@ use splay_lint::{FindingKind, Severity};
 use splay_model::script::{NodeAmount, NodeSelector, Script};
 use splay_reporters::warnings::warn;
 use splay_runtime::fork::compute_in_copy;
+use splay_runtime::vm::can_be_replaced;
 
 use super::check::{Library, details, with_deep_stack};
 
@@ -41,6 +42,24 @@ pub struct Extent {
     random_victims: Option<f64>,
     time_limit: Option<Duration>,
     arguments: Vec<String>,
+}
+
+/// Says which files have the name of a library that can't be replaced.
+fn ignored_modules(library: &Library) -> Vec<String> {
+    let Some((program, _)) = library.sources.first() else { return Vec::new() };
+    let requires =
+        library.sources.iter().filter_map(|(_, source)| source.facts()).flat_map(|facts| &facts.requires);
+    let names: BTreeSet<&String> = requires.map(|(name, _)| name).collect();
+    let ignored =
+        names.into_iter().filter(|name| !can_be_replaced(name) && splay_lint::hides_library(program, name));
+    ignored
+        .map(|name| {
+            format!(
+                "{}.lua is ignored, because `{name}` is always SPLAY's own; rename the file to use it",
+                name.replace('.', "/")
+            )
+        })
+        .collect()
 }
 
 impl Extent {
@@ -82,7 +101,7 @@ impl Extent {
                 "in --faults, `{count}` is a number of random nodes; to name one node, write `node {count}`"
             )
         });
-        [size, loss, victims, conflict].into_iter().flatten().collect()
+        [size, loss, victims, conflict].into_iter().flatten().chain(ignored_modules(library)).collect()
     }
 }
 

@@ -168,7 +168,12 @@ impl CommandLine for Commands {
         let command = definition.find_subcommand(command).expect("one of the commands");
         // The experiment's own command line chooses the machines.
         let options = command.get_arguments().filter(|option| option.get_help_heading() != Some("Machines"));
-        options.filter_map(|option| option.get_long()).map(str::to_owned).collect()
+        options
+            .flat_map(|option| {
+                option.get_long().into_iter().chain(option.get_all_aliases().unwrap_or_default())
+            })
+            .map(str::to_owned)
+            .collect()
     }
 
     fn check_words(&self, words: &[String]) -> Result<(), String> {
@@ -218,8 +223,14 @@ impl Command {
 
 /// `is_child`: this process is one of another command's many runs.
 pub fn execute(cli: Cli, is_child: bool) -> Result<ExitCode, Failure> {
-    if let Some(program) = cli.command.program().filter(|_| !is_child) {
-        lint_first::warn_of_mistakes(program, &cli.extent);
+    if let Some(program) = cli.command.program() {
+        let copied = splay_common::copies::use_modules_of_their_release(program);
+        if !is_child {
+            for text in copied.into_iter().chain(splay_common::copies::note_on_unused_copy(program)) {
+                splay_reporters::warnings::note(&text);
+            }
+            lint_first::warn_of_mistakes(program, &cli.extent);
+        }
     }
     match cli.command {
         Command::Run(args) => run::execute(*args),

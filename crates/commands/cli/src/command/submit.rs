@@ -35,7 +35,7 @@ Examples:
   splay submit epidemic -n 10 --wait -- fanout=3
       print their output until the job finishes; pass \"fanout=3\" in arg[1]
   echo 'from 0s to 2s join 10' > join.churn
-  splay submit cyclon --churn join.churn --max-time 1m
+  splay submit cyclon --churn join.churn --for 1m
       start and stop instances according to a script
   splay new hello && echo 'max_memory_bytes = \"8MB\"' > job.toml
   splay submit hello.lua --config job.toml --file join.churn
@@ -76,7 +76,7 @@ pub struct SubmitArgs {
     /// Keep the job's results in this folder, as `splay run --on` does; needs --wait.
     ///
     /// With this option, a violated check stops the job, and the command uses the same exit statuses as
-    /// `splay run --on`, so reaching --max-time isn't a failure.
+    /// `splay run --on`.
     #[arg(long, value_name = "DIR", requires = "wait", conflicts_with = "json", value_hint = ValueHint::DirPath)]
     #[arg(help_heading = "Output")]
     runs: Option<PathBuf>,
@@ -94,6 +94,9 @@ pub struct SubmitArgs {
 /// How long a command follows its job.
 #[derive(Debug, Args)]
 struct StayArgs {
+    /// See [`SubmissionFlags::ends_at_limit`].
+    #[arg(skip)]
+    ends_at_limit: bool,
     /// Follow the job's log, then exit with the job's status.
     #[arg(long, help_heading = "Output")]
     wait: bool,
@@ -166,19 +169,24 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     };
     let Some(runs) = &args.runs else {
         let submitted: Submitted = client.send("POST", "/jobs", &submit)?;
-        return stay(client, &submitted, &args.stay, args.target.json);
+        return stay(
+            client,
+            &submitted,
+            &StayArgs { ends_at_limit: args.options.ends_at_limit, ..args.stay },
+            args.target.json,
+        );
     };
     let number = request.submission.seed.expect("collect_options was told to choose one");
     let seed = request.submission.seeding.unwrap_or_default().seed(number);
-    let mut options =
+    let mut spec =
         job_options::of_job(&args.app, &request, seed, client.url(), repeating_command(&args, number));
     let StayArgs { kill_on_exit, quiet, no_progress, .. } = args.stay;
-    options.check_time = args.stay.check_time;
+    spec.check_time = args.stay.check_time;
     let run = JobRun {
         submit: &submit,
-        options: &options,
+        spec: &spec,
         churn: request.churn.as_ref(),
-        results: &ResultsArgs { runs: runs.clone(), no_progress, check_time: options.check_time },
+        results: &ResultsArgs { runs: runs.clone(), no_progress, check_time: spec.check_time },
         output: &OutputArgs { quiet, ..OutputArgs::default() },
         interrupt: &Interrupt::listen_with_hangup(|| std::thread::sleep(KILL_TIME))?,
         kill_on_exit,
@@ -188,12 +196,11 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
 
 /// The words of this command, with the seed that it has used.
 fn repeating_command(args: &SubmitArgs, seed: u64) -> Vec<String> {
-    let mut words = vec!["splay".to_owned()];
-    words.extend(std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()));
+    let mut words = vec!["splay".to_owned(), "submit".to_owned()];
     if !args.options.has("seed") {
-        let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
-        words.splice(end..end, ["--seed".to_owned(), seed.to_string()]);
+        words.extend(["--seed".to_owned(), seed.to_string()]);
     }
+    words.extend(std::env::args_os().skip(2).map(|word| word.to_string_lossy().into_owned()));
     words
 }
 
@@ -231,11 +238,11 @@ fn stay(client: Client, submitted: &Submitted, stay: &StayArgs, json: bool) -> R
         return Ok(ExitCode::SUCCESS);
     }
     let instances = fetch_job(&client, &submitted.id)?.summary.instances;
-    let StayArgs { wait, kill_on_exit, quiet, no_progress, check_time, .. } = *stay;
+    let StayArgs { wait, kill_on_exit, quiet, no_progress, check_time, ends_at_limit, .. } = *stay;
     watch(
         client,
         &submitted.id,
         instances,
-        WatchOptions { wait, json, quiet, kill_on_exit, no_progress, check_time },
+        WatchOptions { wait, json, quiet, kill_on_exit, no_progress, check_time, ends_at_limit },
     )
 }

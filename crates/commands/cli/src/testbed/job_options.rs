@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use splay_engines::input::churn::Origin;
-use splay_engines::report::options::Options;
+use splay_engines::spec::{RELEASE, RunSpec};
 use splay_model::seed::Seed;
 use splay_reporters::check_results::DEFAULT_CHECK_TIME;
 
@@ -17,14 +17,15 @@ pub fn of_job(
     seed: Seed,
     controller: &str,
     command_line: Vec<String>,
-) -> Options {
+) -> RunSpec {
     let job = &request.submission;
     let churn_seed = match request.churn.as_ref().map(|churn| &churn.origin) {
         Some(Origin::Script { seed, .. }) => Some(*seed),
         Some(Origin::Trace) | None => None,
     };
-    Options {
-        version: env!("CARGO_PKG_VERSION"),
+    RunSpec {
+        version: RELEASE.to_owned(),
+        files: None,
         command_line,
         working_directory: std::env::current_dir().ok(),
         app: app.to_owned(),

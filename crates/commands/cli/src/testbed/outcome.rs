@@ -5,10 +5,10 @@ use splay_protocol::api::{JobState, JobSummary, thread_deaths};
 /// Exit statuses of `--wait`, for `--help`.
 pub const STATUSES: &str = "\
 Exit status with --wait, in addition to those above:
-  0    all instances succeeded, or left because of churn
+  0    all instances succeeded, left because of churn, or were stopped by --for
   1    the job finished, but an instance failed: an error, a non-zero exit status, an exceeded
        limit, a violated check, or an uncaught error in a thread
-  10   the job was killed by a user or by --max-time
+  10   the job was killed by a user or by a time limit other than --for
   11   the job failed: it couldn't be deployed, loaded or kept running
   12   the job was rejected: the testbed doesn't have the splayds it needs
   13   the job waited in the queue for longer than --queue-timeout

@@ -33,9 +33,23 @@ const IN_SHORT_HELP: [&str; 11] = [
     "max_memory_bytes",
 ];
 
+/// The released spellings of flags that now have the same names as in `splay run`, by key.
+const ALIASES: [(&str, &str); 2] = [("max_memory_bytes", "max-memory"), ("grace_time", "grace-time")];
+
+/// The released spelling of `--for`. It's no mere alias, because `--wait` exits with status 10 when this limit is reached.
+const KILL_AFTER: &str = "max-time";
+
+const OWN_TESTBED: &str = "own-testbed";
+
 /// The keys of a submission that were given as options.
 #[derive(Debug, Clone, Default)]
-pub struct SubmissionFlags(Vec<(&'static str, Value)>);
+pub struct SubmissionFlags {
+    keys: Vec<(&'static str, Value)>,
+    /// `--for` was given, so reaching the time limit is a normal end.
+    pub ends_at_limit: bool,
+    /// A sweep has started the testbed with `--on`, so the job gets the defaults of `splay run --on`.
+    has_own_testbed: bool,
+}
 
 impl FromArgMatches for SubmissionFlags {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
@@ -45,6 +59,11 @@ impl FromArgMatches for SubmissionFlags {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.ends_at_limit = matches.contains_id("max_time");
+        self.has_own_testbed = matches.get_flag(OWN_TESTBED);
+        self.keys.extend(
+            matches.get_one::<String>(KILL_AFTER).map(|time| ("max_time", Value::Text(time.clone()))),
+        );
         for key in KEYS {
             let value = match (key.value.is_empty(), key.list) {
                 (true, _) if matches.get_flag(key.name) => Value::from("true"),
@@ -55,7 +74,7 @@ impl FromArgMatches for SubmissionFlags {
                     Some(mut given) => Value::Text(given.next_back().cloned().unwrap_or_default()),
                 },
             };
-            self.0.push((key.name, value));
+            self.keys.push((key.name, value));
         }
         Ok(())
     }
@@ -63,9 +82,19 @@ impl FromArgMatches for SubmissionFlags {
 
 impl Args for SubmissionFlags {
     fn augment_args(command: Command) -> Command {
+        let command = command
+            .arg(
+                Arg::new(KILL_AFTER)
+                    .long(KILL_AFTER)
+                    .value_name("TIME")
+                    .conflicts_with("max_time")
+                    .hide(true),
+            )
+            .arg(Arg::new(OWN_TESTBED).long(OWN_TESTBED).action(ArgAction::SetTrue).hide(true));
         KEYS.iter().fold(command, |command, key| {
             let mut arg = Arg::new(key.name).long(key.flag).help(key.help);
             arg = arg.help_heading(key.group).hide_short_help(!IN_SHORT_HELP.contains(&key.name));
+            arg = arg.aliases(ALIASES.iter().filter(|(name, _)| *name == key.name).map(|(_, alias)| alias));
             if key.name == "instances" {
                 arg = arg.short('n');
             }
@@ -91,7 +120,7 @@ impl Args for SubmissionFlags {
 
 impl SubmissionFlags {
     pub fn has(&self, key: &str) -> bool {
-        self.0.iter().any(|(name, _)| *name == key)
+        self.keys.iter().any(|(name, _)| *name == key)
     }
 
     fn option(name: &str) -> String {
@@ -100,7 +129,7 @@ impl SubmissionFlags {
     }
 
     fn read(&self, draft: &mut Draft) -> Result<(), Failure> {
-        for (name, value) in &self.0 {
+        for (name, value) in &self.keys {
             let option = Self::option(name);
             draft.set(name, value).map_err(|error| {
                 let message = error.to_string();
@@ -140,6 +169,9 @@ pub fn collect_options(
     needs_seed: bool,
 ) -> Result<JobRequest, Failure> {
     let mut draft = Draft::at(jiff::Zoned::now());
+    if flags.has_own_testbed {
+        draft = draft.with_defaults(super::up::job_defaults());
+    }
     let wrong = |path: &Path, error: FileError| Failure::Options {
         path: path.to_owned(),
         line: error.line,
@@ -304,6 +336,20 @@ mod tests {
     }
 
     #[test]
+    fn a_sweep_on_its_own_testbed_has_the_limits_of_a_single_run_there() {
+        let limits = |words| {
+            collect_options(Path::new("a.lua"), b"", None, &flags(words), &[], false)
+                .unwrap()
+                .submission
+                .limits
+        };
+        let own = limits(&["--own-testbed"]);
+        assert_eq!(own, crate::testbed::up::job_defaults().limits);
+        assert!(own.max_send_bytes > limits(&[]).max_send_bytes);
+        assert_eq!(limits(&["--own-testbed", "--memory", "1MiB"]).max_memory_bytes, 1 << 20);
+    }
+
+    #[test]
     fn later_places_win() {
         let folder = tempfile::tempdir().unwrap();
         let config = folder.path().join("job.toml");
@@ -411,7 +457,7 @@ mod tests {
         assert_eq!(wrong("", &["-n", "0"]), (2, "--instances: must be at least 1".to_owned()));
         assert_eq!(
             wrong("", &["--max-memory", "x"]).1,
-            "--max-memory: `x` is not a size such as 1000000, 512k, 64MB or 1GiB"
+            "--memory: `x` is not a size such as 1000000, 512k, 64MB or 1GiB"
         );
         assert_eq!(wrong("", &["--at", "never"]).0, 2);
         assert!(wrong("", &["--host", "192.0.2.0/24"]).1.contains("is no mask such as 192.0.2.*"));

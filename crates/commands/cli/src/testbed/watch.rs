@@ -10,7 +10,7 @@ use splay_common::failure::{
     Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_UNDECIDED, print_status,
 };
 use splay_common::interrupt;
-use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill};
+use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill, TIME_LIMIT};
 use splay_report::checks::{CheckState, Checks, Gap};
 
 use super::client::{Client, path_segment};
@@ -29,6 +29,8 @@ const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy)]
 pub struct WatchOptions {
+    /// Reaching the time limit is a normal end.
+    pub ends_at_limit: bool,
     /// For each history.
     pub check_time: Duration,
     /// Follow the job until it ends and print its log lines.
@@ -207,7 +209,11 @@ impl JobWatch {
     /// Prints the end of the job.
     fn finish(&mut self) -> Result<ExitCode, Failure> {
         self.bar.finish_and_clear();
-        let job = fetch_job(&self.client, &self.id)?;
+        let mut job = fetch_job(&self.client, &self.id)?;
+        let is_at_limit = job.summary.state == JobState::Killed && job.summary.why.starts_with(TIME_LIMIT);
+        if is_at_limit && self.options.ends_at_limit {
+            job.summary.state = JobState::Ended;
+        }
         let (listed, mut missing) = fetch_results(&self.client, &job)?;
         // A job with churn outlives its machines, and a program that writes no results has lost none.
         if job.churn.is_some() && listed.is_empty() {

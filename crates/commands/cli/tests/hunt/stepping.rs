@@ -111,7 +111,7 @@ fn ctrl_c_names_the_endless_loop_of_any_instance_and_keeps_the_prompt() {
         r#"require "splay.base"
         events.run(function()
           events.sleep(job.position)
-          if job.position == 2 and io.open("{}") then
+          if job.position == 2 and os.execute("test -e {}") == 0 then
             io.open("{}", "w"):close()
             while true do end
           end

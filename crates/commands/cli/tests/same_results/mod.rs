@@ -194,13 +194,6 @@ mod long {
                 subject.run("sim", 65, Variation::Plain, same(65));
             }
             if !OUTSIDE_THE_SANDBOX.contains(&library.as_str()) {
-                // The examples make their job with `splay.utils`, which the sandbox refuses.
-                fs::copy(
-                    folder("../../../lualib/splay/utils.lua"),
-                    subject.workspace.path().join("own_utils.lua"),
-                )
-                .unwrap();
-                subject.source = subject.source.replace("\"splay.utils\"", "\"own_utils\"");
                 subject.run("sim", 1, SANDBOX, same(1));
             }
             subject

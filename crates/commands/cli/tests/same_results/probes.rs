@@ -174,7 +174,11 @@ fn the_choice_of_lua_states_is_recorded_and_repeated() {
         outputs.push(Outcome::of(workspace.splay(&words)).ended(0).out);
         let options: serde_json::Value = serde_json::from_str(&workspace.result("options.json")).unwrap();
         assert_eq!(options["lua_states"], mode);
-        assert!(options["command_line"].to_string().contains(&format!(r#""--lua-states","{mode}""#)));
+        let is_default = (size, mode) == ("3", "separate");
+        assert_eq!(
+            options["command_line"].to_string().contains(&format!(r#""--lua-states","{mode}""#)),
+            !is_default
+        );
         Outcome::of(workspace.splay(&["replay", "run.rec"])).ended(0);
     }
     // The printed addresses differ, so a replay with the other mode would fail.

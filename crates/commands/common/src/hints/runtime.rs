@@ -24,7 +24,7 @@ const UNASSIGNED: &str = "check the spelling, and that it's assigned before this
 const BY_MESSAGE: &[(&str, &str)] = &[
     (
         "not available in the sandbox",
-        "testbeds and `--sandbox` remove the functions that reach outside an instance",
+        "testbeds and `--sandbox` remove the functions that reach outside an instance; remove the call, or skip it when the function is nil",
     ),
     (
         "attempt to yield across metamethod/C-call boundary",

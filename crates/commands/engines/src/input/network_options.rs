@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use serde::{Serialize, Serializer};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splay_common::failure::Failure;
 use splay_model::groups::Groups;
 use splay_model::quantity::{check_delay_unit, duration, rate, share};
@@ -20,7 +21,7 @@ use super::topology::{PlacedTopology, check_generator_units};
 const DEFAULT_LATENCY: Duration = Duration::from_millis(20);
 
 /// The values of `--tcp`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Tcp {
     /// Slow start, CUBIC, growing buffers and headers, as in the Linux kernel
@@ -33,7 +34,7 @@ enum Tcp {
 }
 
 /// The values of `--queueing`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Queueing {
     /// Each flow has its own queue, and flows take turns
@@ -68,7 +69,23 @@ impl<T> Serialize for OptionValue<T> {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Args, Serialize)]
+/// Reads an [`OptionValue`] from its text, with the parser of its flag.
+macro_rules! deserialize_with {
+    ($value:ty, $parse:expr) => {
+        impl<'de> Deserialize<'de> for OptionValue<$value> {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                OptionValue::read(&String::deserialize(deserializer)?, $parse).map_err(Error::custom)
+            }
+        }
+    };
+}
+
+deserialize_with!(Delays, |text| Ok(latency(text)?.value));
+deserialize_with!(Duration, duration);
+deserialize_with!(f64, share);
+deserialize_with!(u64, rate);
+
+#[derive(Debug, Clone, PartialEq, Args, Serialize, Deserialize)]
 pub struct NetworkOptions {
     /// Use this topology: a file, or a generated one such as `star:latency=20ms`.
     ///
@@ -143,6 +160,17 @@ impl NetworkOptions {
                 Some(OptionValue { value: Delays::PerPacket(latency), text: latency.to_string() });
         }
         options
+    }
+
+    /// The reverse of [`NetworkOptions::with_defaults`].
+    pub fn without_defaults(&self) -> NetworkOptions {
+        let plain = NetworkOptions { latency: None, ..self.clone() };
+        if plain.with_defaults() == *self { plain } else { self.clone() }
+    }
+
+    /// Selects the connections that releases up to 0.2.0 simulated.
+    pub fn use_ideal_tcp(&mut self) {
+        self.tcp = Some(Tcp::Ideal);
     }
 
     /// The value of `--topology`.

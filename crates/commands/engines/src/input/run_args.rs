@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum, ValueHint};
+use serde::{Deserialize, Serialize};
 use splay_model::ListType;
 use splay_model::groups::Group;
 use splay_model::quantity::{positive_duration, size};
@@ -60,7 +61,7 @@ pub struct InstanceArgs {
 }
 
 /// The results folder, the progress line, and the judgement at the end.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Args, Serialize, Deserialize)]
 pub struct ResultsArgs {
     /// Keep the results in this folder.
     #[arg(long, value_name = "DIR", default_value = "runs", value_hint = ValueHint::DirPath)]
@@ -78,10 +79,12 @@ pub struct ResultsArgs {
 }
 
 /// Output of a run.
-#[derive(Debug, Clone, Default, Args)]
+#[derive(Debug, Clone, Default, Args, Serialize, Deserialize)]
 pub struct OutputArgs {
     /// Show only these instances' output, such as 3,7 or 1-5,9.
     #[arg(long, value_name = "LIST", help_heading = "Output")]
+    // A child process prints nothing.
+    #[serde(skip)]
     pub only: Option<InstanceSet>,
     /// Show only errors and the summary.
     #[arg(short, long, conflicts_with = "verbose", help_heading = "Output")]

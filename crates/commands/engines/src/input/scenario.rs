@@ -17,6 +17,9 @@ use splay_runtime::vm::compile_in_new_state;
 
 use crate::input::churn::{self, ExpandedChurn};
 
+/// The default of `--grace`.
+pub const DEFAULT_GRACE: Duration = Duration::from_secs(5);
+
 /// `--churn` and the options that change it.
 #[derive(Debug, Clone, Args)]
 pub struct ChurnArgs {

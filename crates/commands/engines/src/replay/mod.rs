@@ -8,6 +8,7 @@ mod inspect;
 mod notes;
 mod repeat;
 mod rerun;
+mod restore;
 mod server;
 mod stepper;
 
@@ -20,6 +21,7 @@ use clap::{Args, ValueHint};
 use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_model::quantity::{duration, duration_text};
+use splay_report::{CheckReport, Report};
 use splay_reporters::instance_set::InstanceSet;
 use splay_simulator::recording::{EntryKind, Recorder};
 use splay_viewer::{PageHead, write_page};
@@ -64,7 +66,7 @@ Exit status:
   0    the run matches its recording, and any -e code succeeded
   1    the -e code failed
   2    usage error
-  3    the recording or the application's file is missing or unreadable
+  3    the recording, or a file that it doesn't contain, is missing, unreadable or changed
   4    the application's file is not valid Lua
   9    the run differs from its recording
   130  interrupted";
@@ -86,6 +88,9 @@ pub struct ReplayArgs {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, num_args = 0..=1, require_equals = true)]
     #[arg(conflicts_with_all = ["until", "list", "instance"])]
     pub page: Option<Option<PathBuf>>,
+    /// Run the program saved in the recording, even if you have edited it since.
+    #[arg(long)]
+    pub saved: bool,
     /// Print the recording's entries without running anything.
     #[arg(long)]
     pub list: bool,
@@ -110,7 +115,7 @@ pub fn execute(args: ReplayArgs) -> Result<ExitCode, Failure> {
         return list(&args);
     }
     match &args.page {
-        Some(file) => show_page(&args.file, file.as_deref()),
+        Some(file) => show_page(&args, file.as_deref()),
         None => replay(&args),
     }
 }
@@ -119,7 +124,7 @@ pub fn execute(args: ReplayArgs) -> Result<ExitCode, Failure> {
 fn list(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let (mut reader, header) = recording::open(&args.file)?;
     if args.notes && header.notes == Some(false) {
-        match notes::with_notes(&args.file) {
+        match notes::with_notes(args) {
             Ok(complete) => reader = complete,
             Err(failure) => {
                 print_status(&format!("warning: no notes, because the run cannot be repeated: {failure}"))
@@ -166,21 +171,21 @@ fn list(args: &ReplayArgs) -> Result<ExitCode, Failure> {
 }
 
 /// Repeats a run for its page, which is written to `file` or served.
-fn show_page(recording: &Path, file: Option<&Path>) -> Result<ExitCode, Failure> {
+fn show_page(args: &ReplayArgs, file: Option<&Path>) -> Result<ExitCode, Failure> {
     // The run's own folder becomes the current one.
     let file = file.map(std::path::absolute).transpose().map_err(Failure::Output)?;
-    let (mut setup, header) = Setup::open(recording)?;
-    let (options, program) = setup.run();
-    let head = PageHead { served: file.is_none(), ..options.page_head()? };
-    let run = repeat_run(&options, &head, &program, Recorder::checking(setup.reader()?))?;
+    let (setup, header, _folders) = Setup::open(args)?;
+    let (spec, program) = setup.run();
+    let head = PageHead { served: file.is_none(), ..spec.page_head()? };
+    let run = repeat_run(&spec, &head, &program, Recorder::checking(setup.reader()?))?;
     if let Some(difference) = run.difference {
         print_status(&header.explain(&difference));
         return Ok(ExitCode::from(STATUS_DIFFERS));
     }
     run.data.print_omissions();
     match file {
-        Some(path) => write_page(&path, &options.name, &run.data)?,
-        None => server::serve(options, program, run.data)?,
+        Some(path) => write_page(&path, &spec.name, &run.data)?,
+        None => server::serve(spec, program, run.data)?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -188,7 +193,7 @@ fn show_page(recording: &Path, file: Option<&Path>) -> Result<ExitCode, Failure>
 /// Repeats a run and compares it with the recording.
 fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let instance = args.instance.as_ref().map_or(1, |set| set.last());
-    let (mut setup, header) = Setup::open(&args.file)?;
+    let (setup, header, folders) = Setup::open(args)?;
     if instance > header.instances {
         let text = format!("--instance names instance {instance}, and there are {}", header.instances);
         return Err(Failure::Usage(text));
@@ -197,11 +202,26 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
         return console::open(setup, until, instance, &header, args.code.clone());
     }
     let limit = setup.limit();
-    let (mut simulation, scratch) = setup.begin(drop)?;
-    let files = scratch.temporary_path();
+    let mut is_violated = false;
+    let (mut simulation, scratch) = setup.begin(move |report| {
+        if let Report::Check { check, .. } = report
+            && let CheckReport::Violated { name, message, .. } = *check
+            && !is_violated
+        {
+            is_violated = true;
+            print_status(&format!("the run violates `{name}`: {message}"));
+        }
+    })?;
+    let files = folders
+        .iter()
+        .map(|folder| folder.path().to_owned())
+        .chain(scratch.temporary_path())
+        .collect::<Vec<_>>();
     let leave = move || {
-        // Nothing depends on the folder being gone.
-        let _ = files.as_ref().map(std::fs::remove_dir_all);
+        // Nothing depends on the folders being gone.
+        for folder in &files {
+            let _ = std::fs::remove_dir_all(folder);
+        }
         print_status("interrupted");
         std::process::exit(STATUS_INTERRUPTED.into());
     };
@@ -211,7 +231,7 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     if interrupt.is_requested() && !simulation.differs() {
         let (entries, at) = (simulation.fingerprint().0, duration_text(simulation.now()));
         print_status(&format!("interrupted; as recorded so far: {entries} entries, {at} of virtual time"));
-        drop(scratch);
+        drop((scratch, folders));
         // To close thousands of instances would take longer than the user waits.
         std::process::exit(STATUS_INTERRUPTED.into());
     }

@@ -1,7 +1,6 @@
 //! Makes the notes of a recording by repeating its run. They cost many times the run itself, so `--record` leaves them out.
 
 use std::io;
-use std::path::Path;
 use std::time::Duration;
 
 use splay_common::failure::Failure;
@@ -12,19 +11,20 @@ use splay_viewer::watch;
 
 use super::repeat::StartedRun;
 use super::rerun::Setup;
-use super::stopped_early;
+use super::{ReplayArgs, stopped_early};
 use crate::sim::compare::describe_difference;
 use crate::sim::recording;
 
 /// Returns the entries of a recording with notes. Fails if the run does not repeat.
-pub(super) fn with_notes(file: &Path) -> Result<Reader, Failure> {
+pub(super) fn with_notes(args: &ReplayArgs) -> Result<Reader, Failure> {
+    let file = &args.file;
     let unreadable = |source| Failure::Recording { path: file.to_owned(), source };
     let last_time = |last: u64, entry: io::Result<Entry>| entry.map(|entry| last.max(entry.at));
     let end = Duration::from_nanos(recording::open(file)?.0.try_fold(0, last_time).map_err(unreadable)?);
-    let (mut setup, _) = Setup::open(file)?;
-    let ((options, program), folder) = (setup.run(), TemporaryFolder::create("notes")?);
+    let (setup, _, _folders) = Setup::open(args)?;
+    let ((spec, program), folder) = (setup.run(), TemporaryFolder::create("notes")?);
     let path = folder.path().join("notes.rec");
-    let mut run = StartedRun::new(&options, &program, recording::create(&path, &options, &program, true)?)?;
+    let mut run = StartedRun::new(&spec, &program, recording::create(&path, &spec, &program, true)?.0)?;
     watch(&mut run.simulation, None);
     // The instances may still have run at the time of the last entry.
     run.run_to(setup.limit().min(end + Duration::from_nanos(1)))?;

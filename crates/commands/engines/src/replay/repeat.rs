@@ -17,11 +17,11 @@ use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation};
 use splay_viewer::{PageData, PageHead, ViewerRecorder, watch};
 
-use crate::report::options::Options;
 use crate::report::source_errors::ProgramSources;
 use crate::sim::compare::describe_difference;
 use crate::sim::folders::InstanceFolders;
 use crate::sim::options::{configuration, network, scenario};
+use crate::spec::RunSpec;
 
 /// Simulation steps between two readings of the reports.
 const STEPS: u32 = 64;
@@ -41,9 +41,9 @@ pub struct StartedRun {
 }
 
 impl StartedRun {
-    pub fn new(options: &Options, program: &Arc<Program>, recorder: Recorder) -> Result<StartedRun, Failure> {
+    pub fn new(spec: &RunSpec, program: &Arc<Program>, recorder: Recorder) -> Result<StartedRun, Failure> {
         let files = InstanceFolders::temporary("page")?;
-        let config = configuration(options, &scenario(options)?, program.clone(), network(options)?, &files)?;
+        let config = configuration(spec, &scenario(spec)?, program.clone(), network(spec)?, &files)?;
         let reports = Rc::new(RefCell::new(VecDeque::new()));
         let added = reports.clone();
         let simulation =
@@ -77,19 +77,19 @@ impl StartedRun {
 
 /// Runs a simulation to its end, or to the first violated check, and returns the data of its page.
 pub fn repeat_run(
-    options: &Options,
+    spec: &RunSpec,
     head: &PageHead<'_>,
     program: &Arc<Program>,
     mut recorder: Recorder,
 ) -> Result<RepeatedRun, Failure> {
     let page = ViewerRecorder::new(head);
     recorder.set_observer(page.observer());
-    let mut run = StartedRun::new(options, program, recorder)?;
+    let mut run = StartedRun::new(spec, program, recorder)?;
     watch(&mut run.simulation, Some(&page));
     let sources = ProgramSources::of(program);
-    let mut sink = RunSink::new(RunState::of(&head.run), options.check_time);
+    let mut sink = RunSink::new(RunState::of(&head.run), spec.check_time);
     sink.add(page.events());
-    let limit = options.time_limit.unwrap_or(Duration::MAX);
+    let limit = spec.time_limit.unwrap_or(Duration::MAX);
     let mut progress = Progress::Going;
     while progress == Progress::Going && run.simulation.now() < limit && sink.wanted_stop().is_none() {
         progress = run.simulation.steps(limit, STEPS).map_err(Failure::Worker)?;

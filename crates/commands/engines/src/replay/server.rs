@@ -23,8 +23,8 @@ use splay_viewer::{PageData, PageHead, document, look_plan};
 use super::evaluate::evaluate;
 use super::inspect;
 use super::repeat::{StartedRun, repeat_run};
-use crate::report::options::Options;
 use crate::sim::options;
+use crate::spec::RunSpec;
 
 /// Name of the temporary file with the faults of a run.
 const SCRIPT: &str = "branch.faults";
@@ -33,7 +33,7 @@ const SCRIPT: &str = "branch.faults";
 #[derive(Clone)]
 struct ServedRun {
     title: Option<String>,
-    options: Options,
+    spec: RunSpec,
     faults: String,
     data: PageData,
 }
@@ -47,9 +47,9 @@ struct Site {
 }
 
 /// Serves the page until it is closed, or until Ctrl-C.
-pub fn serve(options: Options, program: Arc<Program>, data: PageData) -> Result<(), Failure> {
-    let faults = options.page_head()?.faults;
-    let runs = Mutex::new(vec![ServedRun { title: None, options, faults, data }]);
+pub fn serve(spec: RunSpec, program: Arc<Program>, data: PageData) -> Result<(), Failure> {
+    let faults = spec.page_head()?.faults;
+    let runs = Mutex::new(vec![ServedRun { title: None, spec, faults, data }]);
     let site = Site { program, runs, simulating: tokio::sync::Mutex::default() };
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let served = runtime.map_err(Failure::system("start the server"))?.block_on(http::serve(site));
@@ -61,7 +61,7 @@ fn page(site: &Site, branch: Option<usize>) -> String {
     let mut all = vec![&runs[0].data];
     all.extend(branch.filter(|&branch| branch > 0).and_then(|branch| runs.get(branch)).map(|run| &run.data));
     let branches: Vec<_> = runs.iter().filter_map(|run| run.title.as_deref()).collect();
-    document::served_page(&runs[0].options.name, &all, &branches)
+    document::served_page(&runs[0].spec.name, &all, &branches)
 }
 
 #[derive(Deserialize)]
@@ -111,19 +111,19 @@ impl Site {
 }
 
 /// The options of a run whose faults are in a temporary file.
-fn with_faults(run: &ServedRun) -> Result<(Options, TemporaryFolder), Failure> {
+fn with_faults(run: &ServedRun) -> Result<(RunSpec, TemporaryFolder), Failure> {
     let folder = TemporaryFolder::create("faults")?;
     let path = folder.path().join(SCRIPT);
     std::fs::write(&path, &run.faults).map_err(|source| Failure::Write { path: path.clone(), source })?;
     let faults = (!run.faults.is_empty()).then_some(path);
-    Ok((Options { faults, ..run.options.clone() }, folder))
+    Ok((RunSpec { faults, ..run.spec.clone() }, folder))
 }
 
 async fn ask(site: &Site, question: Question) -> Result<Vec<Answer>, Refused> {
     let run = site.run(question.branch)?;
     let answer = move |program: &Arc<Program>| {
-        let (options, _folder) = with_faults(&run)?;
-        let mut started = StartedRun::new(&options, program, Recorder::new())?;
+        let (spec, _folder) = with_faults(&run)?;
+        let mut started = StartedRun::new(&spec, program, Recorder::new())?;
         started.run_to(Duration::from_micros(question.at))?;
         let simulation = &mut started.simulation;
         let instances = question.instances.iter().zip(1..);
@@ -192,13 +192,13 @@ async fn watch(site: &Site, question: Question) -> Result<Vec<(u64, String)>, Re
     let run = site.run(question.branch)?;
     let Some(&instance) = question.instances.first() else { return Err(refuse("no instance is named")) };
     let watched = move |program: &Arc<Program>| {
-        let (options, _folder) = with_faults(&run)?;
-        let mut started = StartedRun::new(&options, program, Recorder::new())?;
+        let (spec, _folder) = with_faults(&run)?;
+        let mut started = StartedRun::new(&spec, program, Recorder::new())?;
         let (values, received) = channel();
         let watcher = Box::new(ExpressionWatcher { code: question.code, values });
         let plan = look_plan(&started.simulation, true);
         started.simulation.worker().watch_states(watcher, Some(instance), plan);
-        started.run_to(options.time_limit.unwrap_or(Duration::MAX))?;
+        started.run_to(spec.time_limit.unwrap_or(Duration::MAX))?;
         started.simulation.stop();
         let mut values = received
             .try_iter()
@@ -230,14 +230,14 @@ async fn branch(site: &Site, change: Change) -> Result<usize, Refused> {
     run.faults.push('\n');
     run.title = Some(change.title);
     let made = move |program: &Arc<Program>| {
-        let (mut options, _folder) = with_faults(&run)?;
-        let file = format!("{}-branch-{number}.faults", options.name);
+        let (mut spec, _folder) = with_faults(&run)?;
+        let file = format!("{}-branch-{number}.faults", spec.name);
         // The command names the file that the page offers to save.
-        options.command_line = options::words(&Options { faults: Some(file.into()), ..options.clone() });
+        spec.command_line = options::words(&RunSpec { faults: Some(file.into()), ..spec.clone() }, &[]);
         let faults = run.faults.clone();
-        let head = PageHead { title: run.title.as_deref(), faults, served: true, ..options.page_head()? };
-        run.data = repeat_run(&options, &head, program, Recorder::new())?.data;
-        run.options = options;
+        let head = PageHead { title: run.title.as_deref(), faults, served: true, ..spec.page_head()? };
+        run.data = repeat_run(&spec, &head, program, Recorder::new())?.data;
+        run.spec = spec;
         Ok(run)
     };
     let run = site.simulate(made).await?;

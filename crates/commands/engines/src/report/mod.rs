@@ -1,10 +1,9 @@
-//! The parts of a run's results that need Lua or the command line. The crate `report` writes the rest.
+//! The parts of a run's results that need Lua or the command line. The crate `reporters` writes the rest.
 
 mod assumptions;
 pub mod draw;
 pub mod layer_members;
 pub mod loaded_program;
-pub mod options;
 mod places;
 pub(crate) mod profile;
 pub mod run_folder;

@@ -2,12 +2,12 @@
 
 use splay_model::topology::{Generator, Shape, Topology};
 
-use super::options::Options;
+use crate::spec::RunSpec;
 
 /// The text of places.csv. With groups, it has a column for them.
-pub fn places_table(topology: &Topology, sites: &[u32], options: &Options) -> String {
-    let group = |name: &str| if options.groups.is_empty() { String::new() } else { format!(",{name}") };
-    let run = options.description();
+pub fn places_table(topology: &Topology, sites: &[u32], spec: &RunSpec) -> String {
+    let group = |name: &str| if spec.groups.is_empty() { String::new() } else { format!(",{name}") };
+    let run = spec.description();
     let mut table = format!("position,place{}\n", group("group"));
     for (position, site) in (1..).zip(sites) {
         let site = topology.site_name(*site as usize).replace('"', "\"\"");
@@ -18,9 +18,9 @@ pub fn places_table(topology: &Topology, sites: &[u32], options: &Options) -> St
 
 /// The names that the result tables give to these sites. The shape `regions` has a site for each node, which says nothing
 /// about where the node is, so the tables name its region instead.
-pub fn site_names(topology: &Topology, sites: &[u32], options: &Options) -> Vec<String> {
-    let simulated = options.simulation.as_ref().and_then(|simulated| simulated.network.topology());
-    let generator = simulated.or(options.topology.as_deref()).and_then(|text| text.parse::<Generator>().ok());
+pub fn site_names(topology: &Topology, sites: &[u32], spec: &RunSpec) -> Vec<String> {
+    let simulated = spec.simulation.as_ref().and_then(|simulated| simulated.network.topology());
+    let generator = simulated.or(spec.topology.as_deref()).and_then(|text| text.parse::<Generator>().ok());
     let has_regions = generator.is_some_and(|generator| generator.shape == Shape::Regions);
     let name = |&site: &u32| match topology {
         Topology::Graph(graph) if has_regions => {

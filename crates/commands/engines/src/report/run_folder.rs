@@ -19,8 +19,8 @@ use crate::input::run_args::{OutputArgs, ResultsArgs};
 use crate::report::assumptions::RestartWarning;
 use crate::report::layer_members::OverlapWarning;
 use crate::report::loaded_program::ProgramRecorder;
-use crate::report::options::Options;
 use crate::report::places::{places_table, site_names};
+use crate::spec::RunSpec;
 
 /// The results folder of a run that begins.
 pub struct RunFolder {
@@ -36,19 +36,19 @@ impl RunFolder {
     /// Creates the folder, and stores options and churn.
     pub fn create(
         args: &ResultsArgs,
-        options: &Options,
+        spec: &RunSpec,
         churn: Option<&ExpandedChurn>,
     ) -> Result<RunFolder, Failure> {
-        for group in options.groups.rounded_away() {
-            let nodes = options.groups.nodes();
+        for group in spec.groups.rounded_away() {
+            let nodes = spec.groups.nodes();
             warn(&format!(
                 "the group `{group}` has no members, because its share of {nodes} nodes rounds to zero"
             ));
         }
         let started = Timestamp::now();
         let id = format!("{:04x}", rand::random::<u16>());
-        let results = Results::create(&args.runs, &options.name, started, &id)?;
-        results.write_json("options.json", options)?;
+        let results = Results::create(&args.runs, &spec.name, started, &id)?;
+        results.write_json("options.json", spec)?;
         if let Some(churn) = churn {
             results.write("churn.trace", churn.trace.to_string().as_bytes())?;
         }
@@ -60,32 +60,27 @@ impl RunFolder {
         &mut self,
         topology: &Topology,
         sites: &[u32],
-        options: &Options,
+        spec: &RunSpec,
     ) -> Result<(), Failure> {
-        self.sites = site_names(topology, sites, options).into();
-        Ok(self.results.write("places.csv", places_table(topology, sites, options).as_bytes())?)
+        self.sites = site_names(topology, sites, spec).into();
+        Ok(self.results.write("places.csv", places_table(topology, sites, spec).as_bytes())?)
     }
 
     /// Starts the terminal's output and the files of the run.
-    pub fn sink(
-        &self,
-        args: &ResultsArgs,
-        output: &OutputArgs,
-        options: &Options,
-    ) -> Result<RunSink, Failure> {
+    pub fn sink(&self, args: &ResultsArgs, output: &OutputArgs, spec: &RunSpec) -> Result<RunSink, Failure> {
         let style = OutputStyle {
             verbosity: Verbosity::from_flags(output.quiet, output.verbose),
             only: output.only.clone(),
             progress: !args.no_progress,
         };
-        let run = RunDescription { sites: self.sites.clone(), ..options.description() };
+        let run = RunDescription { sites: self.sites.clone(), ..spec.description() };
         let mut sink = RunSink::open(&run, style, self.started, &self.results)?;
-        sink.add_first(ProgramRecorder::new(&options.app, &self.results)?);
+        sink.add_first(ProgramRecorder::new(&spec.app, &self.results)?);
         sink.add(RestartWarning::new(run.groups.clone()));
         sink.add(OverlapWarning::new(run.groups.clone(), run.instances));
         let nodes = match run.engine {
-            Engine::Simulator if options.stores_views() => nodes(run.instances, run.first_port),
-            Engine::Local if options.stores_views() => loopback_nodes(run.instances, run.first_port)?,
+            Engine::Simulator if spec.stores_views() => nodes(run.instances, run.first_port),
+            Engine::Local if spec.stores_views() => loopback_nodes(run.instances, run.first_port)?,
             // The controller puts the views of a job together.
             _ => return Ok(sink),
         };

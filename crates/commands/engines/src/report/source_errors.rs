@@ -147,7 +147,7 @@ impl ProgramSources {
         let inside = self.directory.as_ref().and_then(|directory| path.strip_prefix(directory).ok());
         inside.is_some_and(|inner| inner.components().all(|part| matches!(part, Component::Normal(_))))
             && path.extension().is_some_and(|extension| extension == "lua")
-            && path.is_file()
+            && splay_drivers::mirror::locate(path).is_file()
     }
 }
 

@@ -1,37 +1,38 @@
 //! Fills in the options of a run over real sockets.
 
+use std::time::Duration;
+
 use splay_common::failure::Failure;
 use splay_common::pool::cores;
+use splay_model::Limits;
 use splay_model::quantity::duration_text;
 use splay_protocol::submission::PlaceOrder;
 
 use super::args::{Jit, RunArgs};
 use crate::input::churn::{ExpandedChurn, Origin};
 use crate::input::groups::{check_pins, divide};
-use crate::report::options::{Options, SANDBOX_MEMORY_BYTES, check_only};
+use crate::spec::{DEFAULT_PORT, RELEASE, RunSpec, SANDBOX_MEMORY_BYTES, check_only};
 
-/// Above the well-known ports, and below the ports of outgoing connections.
-const DEFAULT_FIRST_PORT: u16 = 20_000;
-
-impl Options {
+impl RunSpec {
     /// Fills in defaults and rejects invalid combinations.
-    pub fn resolve(args: &RunArgs, churn: Option<&ExpandedChurn>) -> Result<Options, Failure> {
+    pub fn resolve(args: &RunArgs, churn: Option<&ExpandedChurn>) -> Result<RunSpec, Failure> {
         let (instances, groups) = divide(&args.instance.groups, args.instances, churn, u16::MAX.into())?;
         let topology_places = args.topology_places.into();
         check_pins(&groups, args.topology.as_deref(), topology_places == PlaceOrder::Shuffled)?;
         check_only(args.output.only.as_ref(), instances)?;
         let name = args.app.file_stem().map_or("app".into(), |stem| stem.to_string_lossy());
-        let mut options = Options {
+        let mut spec = RunSpec {
             machines: None,
             twins: Vec::new(),
             groups,
-            version: env!("CARGO_PKG_VERSION"),
+            version: RELEASE.to_owned(),
+            files: None,
             command_line: Vec::new(),
             working_directory: std::env::current_dir().ok(),
             app: args.app.clone(),
             name: name.into_owned(),
             instances,
-            first_port: args.first_port.unwrap_or(DEFAULT_FIRST_PORT),
+            first_port: args.first_port.unwrap_or(DEFAULT_PORT),
             list_type: args.instance.list_type.into(),
             list_size: args.instance.list_size.filter(|&size| size > 0),
             seed: args.seed(),
@@ -60,8 +61,8 @@ impl Options {
             arguments: args.instance.arguments.clone(),
             simulation: None,
         };
-        options.command_line = options.spell_out();
-        Ok(options)
+        spec.command_line = spec.spell_out();
+        Ok(spec)
     }
 
     /// Changes the ports of all instances.
@@ -73,21 +74,30 @@ impl Options {
     /// Makes these the options of a run on other machines. `own` has the further options of such a run.
     pub fn move_to_machines(&mut self, machines: String, own: Vec<(&str, String)>) {
         (self.sandbox, self.jit) = (true, false);
-        self.command_line = self.spell_out_with([vec![("--on", machines.clone())], own].concat());
-        self.machines = Some(machines);
+        self.machines = Some(machines.clone());
+        self.command_line = self.spell_out_with([vec![("--on", machines)], own].concat());
     }
 
     /// The command line that repeats the run.
     fn spell_out(&self) -> Vec<String> {
-        self.spell_out_with(vec![
-            ("--first-port", self.first_port.to_string()),
-            ("--workers", self.workers.to_string()),
-            ("--jit", if self.jit { Jit::On } else { Jit::Off }.name().to_owned()),
-        ])
+        let mut own = Vec::new();
+        if self.first_port != DEFAULT_PORT {
+            own.push(("--first-port", self.first_port.to_string()));
+        }
+        if self.workers != self.instances.min(cores() as u32) {
+            own.push(("--workers", self.workers.to_string()));
+        }
+        let jit = if self.jit { Jit::On } else { Jit::Off };
+        if jit != Jit::automatic(self.instances, self.sandbox) {
+            own.push(("--jit", jit.name().to_owned()));
+        }
+        self.spell_out_with(own)
     }
 
     fn spell_out_with(&self, mut own: Vec<(&str, String)>) -> Vec<String> {
-        own.push(("--slice", self.slice.map_or("off".to_owned(), duration_text)));
+        if self.slice != Some(Duration::from_millis(Limits::default().slice_milliseconds.into())) {
+            own.push(("--slice", self.slice.map_or("off".to_owned(), duration_text)));
+        }
         if let Some(topology) = &self.topology {
             own.push(("--topology", topology.clone()));
             if self.topology_places == PlaceOrder::Shuffled {
@@ -110,9 +120,9 @@ mod tests {
         run: RunArgs,
     }
 
-    fn resolve(line: &[&str]) -> Result<Options, Failure> {
+    fn resolve(line: &[&str]) -> Result<RunSpec, Failure> {
         let words = ["run"].iter().chain(line);
-        Options::resolve(&Line::try_parse_from(words).expect("well-formed").run, None)
+        RunSpec::resolve(&Line::try_parse_from(words).expect("well-formed").run, None)
     }
 
     #[test]

@@ -13,9 +13,11 @@ use splay_model::quantity::positive_duration;
 use splay_model::seed::Seed;
 use splay_simulator::simulation::MAX_INSTANCES;
 
+use super::task::{SimTask, from_json};
 use crate::input::network_options::NetworkOptions;
 use crate::input::run_args::{InstanceArgs, OutputArgs, ResultsArgs, SeedingArgs};
 use crate::input::scenario::ScenarioArgs;
+use crate::spec::{DEFAULT_PORT, DEFAULT_SEED};
 
 const SHORT_EXAMPLES: &str = "\
 Examples:
@@ -86,12 +88,12 @@ pub struct WorldArgs {
     #[arg(help_heading = "Run")]
     pub instances: u32,
     /// Port that every instance uses.
-    #[arg(long, value_name = "P", default_value_t = 20_000)]
+    #[arg(long, value_name = "P", default_value_t = DEFAULT_PORT)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     #[arg(help_heading = "Network", hide_short_help = true)]
     pub port: u16,
     /// Seed all random choices.
-    #[arg(long, value_name = "S", default_value_t = 1, help_heading = "Run")]
+    #[arg(long, value_name = "S", default_value_t = DEFAULT_SEED, help_heading = "Run")]
     pub seed: u64,
     #[command(flatten, next_help_heading = "Run")]
     pub seeding: SeedingArgs,
@@ -136,10 +138,6 @@ impl WorldArgs {
     pub fn seed(&self) -> Seed {
         self.seeding.version().seed(self.seed)
     }
-
-    pub fn set_seed(&mut self, seed: Seed) {
-        (self.seed, self.seeding.chosen) = (seed.number, Some(seed.seeding));
-    }
 }
 
 /// The value of `--lua-states`.
@@ -176,9 +174,6 @@ impl LuaStates {
         }
     }
 }
-
-/// The default of `--for`.
-pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(3600);
 
 /// Run an application in virtual time, on a simulated network.
 #[derive(Debug, Clone, Args)]
@@ -234,12 +229,9 @@ pub struct SimArgs {
     /// default seeding doesn't need this option.
     #[arg(long, help_heading = "Run", hide_short_help = true)]
     pub independent: bool,
-    /// Read requests for copies of this run from standard input: this process is the trunk of an experiment's runs.
-    #[arg(long, hide = true)]
-    pub trunk: bool,
-    /// Write no file of the instances to the current folder: this run repeats another, for a hunt or --verify.
-    #[arg(long, hide = true)]
-    pub own_files: bool,
+    /// Execute this task of a parent process, and ignore the other options.
+    #[arg(long, hide = true, value_parser = from_json::<SimTask>)]
+    pub task: Option<SimTask>,
     /// Give the program this name in its error messages: an archive repeats a run from another path.
     #[arg(long, hide = true)]
     pub program_name: Option<String>,
@@ -263,14 +255,13 @@ impl SimArgs {
             verify: false,
             seeds: None,
             independent: false,
-            trunk: false,
-            own_files: false,
+            task: None,
             program_name: None,
             output: OutputArgs { quiet: true, ..OutputArgs::default() },
         }
     }
 
-    /// Parses the words behind `splay sim`.
+    /// Parses the words behind `splay sim`: the keys of an experiment, or the command in an old recording.
     pub fn from_words(words: &[impl AsRef<OsStr>]) -> Result<SimArgs, clap::Error> {
         #[derive(Parser)]
         #[command(no_binary_name = true)]

@@ -1,13 +1,11 @@
 //! `splay sim --verify`: runs a simulation twice and reports the first difference.
 
-use std::ffi::OsStr;
 use std::io;
-use std::path::Path;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::ExitCode;
 
 use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_common::interrupt::Interrupt;
-use splay_common::pool::{execute_all, own_command};
+use splay_common::pool::execute_all;
 use splay_common::temporary::TemporaryFolder;
 use splay_runtime::program::Program;
 use splay_simulator::recording::Entry;
@@ -16,7 +14,9 @@ use splay_simulator::recording::difference::{Difference, between};
 use super::args::SimArgs;
 use super::listing::format_entry;
 use super::recording;
-use crate::report::options::Options;
+use super::saved_failure::SavedFailure;
+use super::task::SimTask;
+use crate::spec::RunSpec;
 
 /// Two runs of the same simulation differ.
 pub const STATUS_DIFFERS: u8 = 9;
@@ -25,30 +25,21 @@ pub const STATUS_DIFFERS: u8 = 9;
 /// addresses differ.
 const PADDING_BYTES: usize = 4321;
 
-/// The command that runs one simulation with these options in a process of its own. `more` are further options.
-pub fn command(options: &Options, runs: &Path, more: &[&OsStr]) -> Result<Command, Failure> {
-    let mut command = own_command()?;
-    let words = &options.command_line[1..];
-    // The application's arguments come last.
-    let (own, arguments) = words.split_at(words.iter().position(|word| word == "--").unwrap_or(words.len()));
-    command.args(own).arg("--runs").arg(runs).args(["--quiet", "--no-progress"]).args(more).args(arguments);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    Ok(command)
-}
-
 pub fn verify(args: &SimArgs) -> Result<ExitCode, Failure> {
-    let options = Options::simulated(args)?;
+    let spec = RunSpec::simulated(args)?;
+    let saved_failure = SavedFailure::open(&spec, &args.world.results.runs)?;
     // Errors of the application and the network are reported once.
-    Program::load(&options.app)?;
-    super::options::network(&options)?;
+    Program::load(&spec.app)?;
+    super::options::network(&spec)?;
     let temporary = TemporaryFolder::create("verify")?;
     let file = |name: &str| temporary.path().join(format!("{name}.rec"));
     let start = |name: &str| {
-        let recording = file(name);
-        let mut more: Vec<&OsStr> = vec!["--record".as_ref(), recording.as_ref()];
-        // Only one of the runs leaves results in the current folder.
-        more.extend((name == "second").then_some(OsStr::new("--own-files")));
-        let mut command = command(&options, &temporary.path().join(name), &more)?;
+        let task = SimTask {
+            record: Some(file(name)),
+            is_repetition: name == "second",
+            ..SimTask::quiet(spec.clone(), &temporary.path().join(name))
+        };
+        let mut command = task.command()?;
         if name == "second" {
             command.env("SPLAY_PADDING", "x".repeat(PADDING_BYTES)).env("TZ", "Asia/Tokyo");
         }
@@ -79,7 +70,10 @@ pub fn verify(args: &SimArgs) -> Result<ExitCode, Failure> {
             Ok(ExitCode::from(STATUS_DIFFERS))
         }
         None => {
-            print_status(&format!("twice the same: {common} entries, seed {}", options.seed));
+            print_status(&format!("twice the same: {common} entries, seed {}", spec.seed));
+            if let (Some(failure), 0) = (saved_failure, statuses[0]) {
+                failure.explain_pass();
+            }
             Ok(ExitCode::from(statuses[0] as u8))
         }
         Some(difference) => {

@@ -15,33 +15,43 @@ pub(crate) mod recording;
 pub mod release;
 pub mod run;
 mod run_reporter;
+pub mod saved_failure;
 pub(crate) mod seeds;
+pub mod task;
 
 use std::process::ExitCode;
 
 use splay_common::failure::Failure;
 
-use crate::report::options::Options;
+use crate::spec::RunSpec;
 use args::SimArgs;
-pub use compare::command;
+use task::SimTask;
 
 /// Checks the options and the files that they name. Runs nothing.
 pub fn check(args: &SimArgs) -> Result<(), Failure> {
     args.world.network.check_units()?;
-    let options = Options::simulated(args)?;
-    options::warn_of_unused_queues(&options::network(&options)?, &options::scenario(&options)?);
+    let spec = RunSpec::simulated(args)?;
+    options::warn_of_unused_queues(&options::network(&spec)?, &options::scenario(&spec)?);
     Ok(())
 }
 
 /// Runs one simulation, one for each seed, or two to compare.
 pub fn execute(mut args: SimArgs) -> Result<ExitCode, Failure> {
+    if let Some(mut task) = args.task {
+        // An archive's runs are repeated in another folder than their parent's.
+        task.spec.working_directory = std::env::current_dir().ok();
+        if let Some(version) = &task.repeated_release {
+            splay_common::shipped::released::use_libraries(version);
+        }
+        return if task.is_prefix { prefix::serve(&task) } else { run::run(&task, None) };
+    }
     args.world.network.check_units()?;
-    release::follow_earlier_hunt(&mut args);
+    saved_failure::choose_seeding(&mut args);
     if let Some(list) = args.seeds.clone() {
         return seeds::run(&args, &list);
     }
     if args.verify {
         return compare::verify(&args);
     }
-    if args.trunk { prefix::serve(&args) } else { run::run(&args, None) }
+    run::run(&SimTask::of(&args)?, None)
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Once};
 
 use splay_common::failure::Failure;
 use splay_model::faults::Fault;
+use splay_model::groups::{Group, Groups};
 use splay_model::quantity::duration_text;
 use splay_model::scenario::ScenarioConfig;
 use splay_model::script::Script;
@@ -23,7 +24,7 @@ use super::args::{LuaStates, SimArgs, WorldArgs};
 use super::folders::InstanceFolders;
 use crate::input::groups::{check_pins, divide};
 use crate::input::scenario::{ChurnArgs, Scenario, ScenarioArgs, ScenarioSource, initial_instances};
-use crate::report::options::{Options, SANDBOX_MEMORY_BYTES, Simulated, check_only, sandbox};
+use crate::spec::{DEFAULT_PORT, RELEASE, RunSpec, SANDBOX_MEMORY_BYTES, Simulated, check_only, sandbox};
 
 /// Whether a path is standard input or another pipe, which can be read only once.
 fn is_pipe(path: &Path) -> bool {
@@ -52,9 +53,9 @@ fn shares_lua_state(world: &WorldArgs, instances: u32) -> Result<bool, Failure> 
     Err(Failure::Usage(refusal.into()))
 }
 
-impl Options {
+impl RunSpec {
     /// Fills in the options of a simulated run.
-    pub fn simulated(args: &SimArgs) -> Result<Options, Failure> {
+    pub fn simulated(args: &SimArgs) -> Result<RunSpec, Failure> {
         let world = &args.world;
         let seed = if args.independent { world.seed().independent() } else { world.seed() };
         let ScenarioArgs { churn: ChurnArgs { churn, churn_seed, grace }, faults } = &world.scenario;
@@ -70,32 +71,28 @@ impl Options {
             return Err(Failure::Usage(text.into()));
         }
         let initial = initial_instances(churn.as_deref(), world.instances);
-        let loaded = Scenario::load(&ScenarioSource {
+        let source = ScenarioSource {
             churn: churn.as_deref(),
             faults: faults.as_deref(),
             churn_seed: *churn_seed,
             run_seed: seed,
             initial,
             groups: &world.instance.groups,
-        })?;
-        let (nodes, groups) =
-            divide(&world.instance.groups, world.instances, loaded.churn.as_ref(), MAX_INSTANCES)?;
+        };
+        let (instances, groups, twins) = population(&source, world.instances)?;
         check_pins(&groups, world.network.topology(), false)?;
-        let loaded = loaded.with_groups(&groups)?;
-        let twins = loaded.twins(nodes)?;
-        let instances = nodes + twins.len() as u32;
         check_only(args.output.only.as_ref(), instances)?;
-        loaded.fault_plan(instances, seed)?;
         let shares_lua_state = shares_lua_state(world, instances)?;
         if world.jit && world.instance.sandbox {
             return Err(Failure::Usage("--jit is not available with --sandbox".into()));
         }
         let name = world.app.file_stem().map_or("app".into(), |stem| stem.to_string_lossy());
-        let mut options = Options {
+        let mut spec = RunSpec {
             machines: None,
             twins,
             groups,
-            version: env!("CARGO_PKG_VERSION"),
+            version: RELEASE.to_owned(),
+            files: None,
             command_line: Vec::new(),
             working_directory: std::env::current_dir().ok(),
             app: world.app.clone(),
@@ -128,77 +125,99 @@ impl Options {
                 network: world.network.with_defaults(),
                 resume_cost: world.cpu_model.unwrap_or_default().resume,
                 schedule: args.schedule.clone(),
+                program_name: args.program_name.clone(),
                 shares_lua_state,
                 garbage_percent: world.garbage,
                 judge_after: args.judge_after,
                 excuse_deadlines: args.excuse_deadlines,
             }),
         };
-        options.command_line = words(&options);
-        Ok(options)
+        spec.command_line = words(&spec, &[]);
+        Ok(spec)
+    }
+
+    /// The options that only a simulation has.
+    pub fn simulated_mut(&mut self) -> &mut Simulated {
+        self.simulation.as_mut().expect("the spec of a simulation")
+    }
+
+    /// Updates what follows from the other fields of a simulation, after they were changed: instances, groups, twins and the command
+    /// line. With churn, the script decides the number of nodes instead.
+    pub fn with_nodes(mut self, nodes: u32) -> Result<RunSpec, Failure> {
+        (self.instances, self.groups, self.twins) =
+            population(&source_of(&self, &self.declared_groups()), nodes)?;
+        self.command_line = words(&self, &[]);
+        Ok(self)
     }
 }
 
-/// The value of `--lua-states` that repeats a simulation's choice at any size.
-pub fn lua_states(options: &Options) -> LuaStates {
-    let is_shared = options.simulation.as_ref().is_some_and(|simulated| simulated.shares_lua_state);
-    if is_shared { LuaStates::Shared } else { LuaStates::Separate }
+/// Returns the number of instances, the groups and the node of each twin. Fails if the faults don't fit them.
+fn population(source: &ScenarioSource<'_>, nodes: u32) -> Result<(u32, Groups, Vec<u32>), Failure> {
+    let scenario = Scenario::load(source)?;
+    let (nodes, groups) = divide(source.groups, nodes, scenario.churn.as_ref(), MAX_INSTANCES)?;
+    let scenario = scenario.with_groups(&groups)?;
+    let twins = scenario.twins(nodes)?;
+    let instances = nodes + twins.len() as u32;
+    scenario.fault_plan(instances, source.run_seed)?;
+    Ok((instances, groups, twins))
 }
 
-/// The command line that repeats the run.
-pub fn words(options: &Options) -> Vec<String> {
-    let mut own = vec![("--port", options.first_port.to_string())];
-    if let Some(Simulated { network, resume_cost, schedule, garbage_percent, judge_after, .. }) =
-        &options.simulation
-    {
-        match schedule {
-            Some(schedule) => own.push(("--schedule", schedule.display().to_string())),
-            None => own.extend(network.command_line()),
+/// The command line that repeats the run, with `more` options. It leaves out those that have their default value.
+pub fn words(spec: &RunSpec, more: &[(&'static str, String)]) -> Vec<String> {
+    let simulated = spec.simulation.as_ref().expect("the spec of a simulation");
+    let mut own = simulated.network.without_defaults().command_line();
+    own.extend(simulated.schedule.as_ref().map(|file| ("--schedule", file.display().to_string())));
+    if spec.first_port != DEFAULT_PORT {
+        own.push(("--port", spec.first_port.to_string()));
+    }
+    let states = if simulated.shares_lua_state { LuaStates::Shared } else { LuaStates::Separate };
+    if states != LuaStates::automatic(spec.instances, spec.sandbox, spec.max_memory_bytes.is_some()) {
+        own.push(("--lua-states", states.name().to_owned()));
+    }
+    own.extend(simulated.garbage_percent.map(|percent| ("--garbage", format!("{percent}%"))));
+    own.extend(simulated.judge_after.map(|time| ("--judge-after", duration_text(time))));
+    if !simulated.resume_cost.is_zero() {
+        own.push(("--cpu-model", format!("resume={}", duration_text(simulated.resume_cost))));
+    }
+    for (switch, is_on) in [("--excuse-deadlines", simulated.excuse_deadlines), ("--jit", spec.jit)] {
+        if is_on {
+            own.push((switch, String::new()));
         }
-        own.push(("--lua-states", lua_states(options).name().to_owned()));
-        own.extend(garbage_percent.map(|percent| ("--garbage", format!("{percent}%"))));
-        own.extend(judge_after.map(|time| ("--judge-after", duration_text(time))));
-        if !resume_cost.is_zero() {
-            own.push(("--cpu-model", format!("resume={}", duration_text(*resume_cost))));
-        }
     }
-    let mut words = options.words("sim", own);
-    if options.simulation.as_ref().is_some_and(|simulated| simulated.excuse_deadlines) {
-        words.insert(3, "--excuse-deadlines".to_owned());
+    own.extend_from_slice(more);
+    spec.words("sim", own)
+}
+
+fn source_of<'a>(spec: &'a RunSpec, groups: &'a [Group]) -> ScenarioSource<'a> {
+    ScenarioSource {
+        churn: spec.churn.as_deref(),
+        faults: spec.faults.as_deref(),
+        churn_seed: spec.churn_seed,
+        run_seed: spec.seed,
+        initial: spec.initial_instances,
+        groups,
     }
-    if options.jit {
-        words.insert(3, "--jit".to_owned());
-    }
-    words
 }
 
 /// Reads the churn and fault files of a run.
-pub fn scenario(options: &Options) -> Result<Scenario, Failure> {
-    Scenario::load(&ScenarioSource {
-        churn: options.churn.as_deref(),
-        faults: options.faults.as_deref(),
-        churn_seed: options.churn_seed,
-        run_seed: options.seed,
-        initial: options.initial_instances,
-        groups: &options.groups.sizes().map(|(group, _)| group.clone()).collect::<Vec<_>>(),
-    })?
-    .with_groups(&options.groups)
+pub fn scenario(spec: &RunSpec) -> Result<Scenario, Failure> {
+    Scenario::load(&source_of(spec, &spec.declared_groups()))?.with_groups(&spec.groups)
 }
 
 /// Warns of faults of disks that have no effect. `generates_some`: a hunt adds such faults to those of the script.
-pub fn warn_of_disk_faults(options: &Options, script: Option<&Script>, generates_some: bool) {
+pub fn warn_of_disk_faults(spec: &RunSpec, script: Option<&Script>, generates_some: bool) {
     let has_some = script.iter().flat_map(|script| &script.faults).any(|rule| rule.fault.needs_sandbox());
-    if !options.sandbox && (has_some || generates_some) {
+    if !spec.sandbox && (has_some || generates_some) {
         warn("faults of disks and lost files have no effect without --sandbox");
     }
 }
 
 /// Creates the simulated network; reads or generates its topology.
-pub fn network(options: &Options) -> Result<NetworkConfig, Failure> {
-    let simulated = options.simulation.as_ref().expect("options of a simulated run");
-    let mut network = simulated.network.config(options.nodes(), &options.groups, options.seed)?;
+pub fn network(spec: &RunSpec) -> Result<NetworkConfig, Failure> {
+    let simulated = spec.simulation.as_ref().expect("options of a simulated run");
+    let mut network = simulated.network.config(spec.nodes(), &spec.groups, spec.seed)?;
     if let Some(model) = &mut network.model {
-        for node in &options.twins {
+        for node in &spec.twins {
             model.sites.extend(model.sites.get(*node as usize - 1).copied());
             model.access.extend(model.access.get(*node as usize - 1).copied());
         }
@@ -219,24 +238,24 @@ fn schedule(path: &Path) -> Result<Vec<Move>, Failure> {
 /// Creates the configuration of a simulation from its options, its [`scenario()`] and its [`network()`].
 /// `files` gets a folder for the files of each instance.
 pub fn configuration(
-    options: &Options,
+    spec: &RunSpec,
     scenario: &Scenario,
     program: Arc<Program>,
     network: NetworkConfig,
     files: &InstanceFolders,
 ) -> Result<SimulationConfig, Failure> {
-    let simulated = options.simulation.as_ref().expect("options of a simulated run");
-    let faults = scenario.fault_plan(options.instances, options.seed)?;
-    if faults.as_ref().map_or(0, |plan| plan.twins().len()) != options.twins.len() {
+    let simulated = spec.simulation.as_ref().expect("options of a simulated run");
+    let faults = scenario.fault_plan(spec.instances, spec.seed)?;
+    if faults.as_ref().map_or(0, |plan| plan.twins().len()) != spec.twins.len() {
         return Err(Failure::Usage(
             "twins cannot be added to a run: give them to `splay sim --faults`".into(),
         ));
     }
     let schedule = simulated.schedule.as_deref().map(schedule).transpose()?;
-    let modes = if options.sandbox {
+    let modes = if spec.sandbox {
         let folder = |instance| files.create(instance);
-        let folders = (1..=options.instances).map(folder).collect::<Result<Vec<PathBuf>, _>>()?;
-        let port = options.first_port;
+        let folders = (1..=spec.instances).map(folder).collect::<Result<Vec<PathBuf>, _>>()?;
+        let port = spec.first_port;
         let mode = move |position: u32| {
             InstanceMode::Sandboxed(sandbox(folders[position as usize - 1].clone(), port))
         };
@@ -245,17 +264,17 @@ pub fn configuration(
         Modes::default()
     };
     Ok(SimulationConfig {
-        arguments: options.arguments.clone(),
-        environment: options.groups.environment(),
-        instances: options.instances,
-        port: options.first_port,
-        list_type: options.list_type,
-        list_size: options.list_size,
-        seed: options.seed,
-        max_memory_bytes: options.max_memory_bytes.map(|bytes| bytes as usize),
+        arguments: spec.arguments.clone(),
+        environment: spec.groups.environment(),
+        instances: spec.instances,
+        port: spec.first_port,
+        list_type: spec.list_type,
+        list_size: spec.list_size,
+        seed: spec.seed,
+        max_memory_bytes: spec.max_memory_bytes.map(|bytes| bytes as usize),
         modes,
-        own_folders: files.own_folders(options),
-        jit: options.jit,
+        own_folders: files.own_folders(spec),
+        jit: spec.jit,
         resume_cost: simulated.resume_cost,
         shares_lua_state: simulated.shares_lua_state,
         garbage_percent: simulated.garbage_percent,
@@ -264,7 +283,7 @@ pub fn configuration(
         core: scenario.faults().filter(|_| simulated.excuse_deadlines).and_then(|script| script.core()),
         schedule,
         network,
-        scenario: ScenarioConfig { churn: scenario.schedule(), faults, grace: options.grace },
+        scenario: ScenarioConfig { churn: scenario.schedule(), faults, grace: spec.grace },
         ..SimulationConfig::new(program)
     })
 }
@@ -292,18 +311,16 @@ mod tests {
 
     use super::*;
 
-    fn resolve(line: &[&str]) -> Options {
-        Options::simulated(&SimArgs::from_words(line).expect("well-formed")).unwrap()
+    fn resolve(line: &[&str]) -> RunSpec {
+        RunSpec::simulated(&SimArgs::from_words(line).expect("well-formed")).unwrap()
     }
 
     #[test]
     fn lua_states_follow_the_size_unless_they_are_chosen() {
         let shares = |line: &str| {
             let words: Vec<&str> = line.split(' ').collect();
-            let options = Options::simulated(&SimArgs::from_words(&words).expect("well-formed"));
-            options
-                .map(|options| options.simulation.unwrap().shares_lua_state)
-                .map_err(|error| error.to_string())
+            let spec = RunSpec::simulated(&SimArgs::from_words(&words).expect("well-formed"));
+            spec.map(|spec| spec.simulation.unwrap().shares_lua_state).map_err(|error| error.to_string())
         };
         for (line, expected) in [
             ("app.lua -n 64", false),
@@ -325,6 +342,15 @@ mod tests {
     }
 
     #[test]
+    fn the_command_line_leaves_out_defaults() {
+        assert_eq!(resolve(&["app.lua"]).command_line, ["splay", "sim", "app.lua"]);
+        assert_eq!(
+            resolve(&["app.lua", "-n", "99", "--sandbox"]).command_line[3..],
+            ["-n", "99", "--sandbox"]
+        );
+    }
+
+    #[test]
     fn command_line_replays_itself() {
         let all = "dir/app.lua -n 5 --list-type random --list-size 3 --for 1m30s --seed 7 --sandbox \
             --memory 64MB --latency normal(40ms,10ms) --jitter 1.23456ms --loss 1% --duplicate 0.001 \
@@ -334,6 +360,7 @@ mod tests {
         let first = resolve(&all);
         let words: Vec<&str> = first.command_line[2..].iter().map(String::as_str).collect();
         assert_eq!(resolve(&words), first);
+        assert_eq!(serde_json::from_value::<RunSpec>(serde_json::json!(first)).unwrap(), first);
         assert_eq!(first.simulation.as_ref().unwrap().resume_cost, Duration::from_micros(20));
         for few in [
             &["app.lua"][..],
@@ -346,6 +373,7 @@ mod tests {
             let first = resolve(few);
             let words: Vec<&str> = first.command_line[2..].iter().map(String::as_str).collect();
             assert_eq!(resolve(&words), first);
+            assert_eq!(serde_json::from_value::<RunSpec>(serde_json::json!(first)).unwrap(), first);
         }
     }
 }

@@ -20,18 +20,16 @@ use splay_drivers::system::memory::own_memory;
 use splay_model::scenario::{FaultPlan, ScenarioReport};
 use splay_runtime::fork::descriptors::replace_descriptor;
 use splay_runtime::host::{CheckReport, Report};
-use splay_runtime::program::Program;
 use splay_simulator::Simulation;
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
 
-use super::args::SimArgs;
 use super::folders::{FilesSnapshot, InstanceFolders};
 use super::fork::{SingleThread, fork, leave, unshare_huge_pages};
 use super::options;
 use super::run::{STEPS_PER_CLOCK_READING, run};
 use super::run_reporter::{ReportQueue, RunReporter, append_to};
-use crate::report::options::Options;
+use super::task::SimTask;
 
 /// A prefix with more lines and samples is not shared: they wait in memory for the forks.
 const MAX_REPORTS: usize = 4_000_000;
@@ -43,8 +41,7 @@ const ADOPTION_POLL_INTERVAL: Duration = Duration::from_micros(200);
 pub struct ForkRequest {
     /// Virtual time up to which the run equals the parent process.
     pub at: Duration,
-    /// The words after `splay sim`.
-    pub words: Vec<OsString>,
+    pub task: SimTask,
     /// File for standard error.
     pub errors: OsString,
     /// File for the list of [`opened_files`].
@@ -78,11 +75,12 @@ pub struct ForkedRun {
 }
 
 /// Serves requests until standard input ends. In a fork, returns the status of its run.
-pub fn serve(args: &SimArgs) -> Result<ExitCode, Failure> {
-    let experiment = getppid().ok_or_else(|| Failure::Usage("--trunk needs a parent process".to_owned()))?;
+pub fn serve(task: &SimTask) -> Result<ExitCode, Failure> {
+    let experiment =
+        getppid().ok_or_else(|| Failure::Usage("a common prefix needs a parent process".to_owned()))?;
     let (requests, answers) =
         take_standard_files().map_err(Failure::system("redirect standard input and output"))?;
-    let mut prefix = Prefix::new(args)?;
+    let mut prefix = Prefix::new(task)?;
     for line in BufReader::new(requests).lines() {
         let request = line.and_then(|line| Ok(serde_json::from_str(&line)?));
         let request: ForkRequest = request.map_err(Failure::Input)?;
@@ -97,9 +95,7 @@ pub fn serve(args: &SimArgs) -> Result<ExitCode, Failure> {
             drop((answers, waiting));
             opened_files::set_destination(request.opened_files.into());
             detach(&PathBuf::from(request.errors)).map_err(Failure::system("detach a run"))?;
-            let args =
-                SimArgs::from_words(&request.words).map_err(|error| Failure::Usage(error.to_string()))?;
-            return run(&args, Some(ForkedRun { prefix, snapshot, started }));
+            return run(&request.task, Some(ForkedRun { prefix, snapshot, started }));
         }
         drop(started);
         let mut process = [0; 4];
@@ -146,12 +142,12 @@ fn detach(errors: &Path) -> io::Result<()> {
 }
 
 impl Prefix {
-    fn new(args: &SimArgs) -> Result<Prefix, Failure> {
-        let options = Options::simulated(args)?;
-        let program = Arc::new(Program::load(&options.app)?);
-        let (scenario, network) = (options::scenario(&options)?, options::network(&options)?);
-        let files = InstanceFolders::within(&args.world.results.runs)?;
-        let config = options::configuration(&options, &scenario, program, network, &files)?;
+    fn new(task: &SimTask) -> Result<Prefix, Failure> {
+        let spec = &task.spec;
+        let program = Arc::new(spec.load_program()?);
+        let (scenario, network) = (options::scenario(spec)?, options::network(spec)?);
+        let files = InstanceFolders::within(&task.results.runs)?;
+        let config = options::configuration(spec, &scenario, program, network, &files)?;
         let reports = ReportQueue::default();
         let simulation = Simulation::new(config, Recorder::new(), append_to(&reports))?;
         Ok(Prefix { simulation, files, reports, reported: Vec::new(), report_count: 0 })

@@ -1,17 +1,28 @@
-//! Recording files. Their header contains the options that repeat the run.
+//! Recording files.
+//!
+//! The header describes the run, but is written before anyone knows which files the program will load. So a finished recording
+//! ends with a [`Trailer`], whose spec includes those files. It is a skippable frame of Zstandard, which readers of the entries
+//! ignore. The frame contains gzipped JSON, the length of that (four bytes, little-endian) and [`TRAILER_MARK`].
 
 use std::fs::File;
-use std::io::{self, BufWriter, Read};
+use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
-use splay_common::failure::Failure;
+use splay_common::failure::{Failure, print_status};
 use splay_model::seed::Seed;
 use splay_runtime::program::Program;
+use splay_simulator::Simulation;
 use splay_simulator::recording::{Reader, Recorder};
 
 use super::release;
-use crate::report::options::Options;
+use crate::spec::{RELEASE, RunSpec, SavedFile, SavedFiles};
+
+const SKIPPABLE_FRAME: u32 = 0x184d_2a50;
+const TRAILER_MARK: &[u8; 12] = b"splay spec 1";
 
 #[derive(Debug, Clone, Deserialize)]
 pub struct Header {
@@ -21,6 +32,7 @@ pub struct Header {
     pub application: String,
     /// The release that made the recording.
     pub version: String,
+    pub app: PathBuf,
     pub name: String,
     pub instances: u32,
     #[serde(flatten)]
@@ -44,6 +56,12 @@ impl Header {
                  depends on that order, use release {0} for an exact repetition\n{difference}",
                 self.version
             )
+        } else if self.version != RELEASE {
+            format!(
+                "release {0} made this recording, and SPLAY's runtime or models have changed since. `splay replay --list` \
+                 shows everything in it; use release {0} for an exact repetition\n{difference}",
+                self.version
+            )
         } else {
             difference.to_owned()
         }
@@ -56,7 +74,7 @@ struct NewHeader<'a> {
     application: String,
     notes: bool,
     #[serde(flatten)]
-    options: &'a Options,
+    spec: &'a RunSpec,
 }
 
 /// The headers of an executable, with the hash that the linker has made of it, are within these first bytes.
@@ -76,12 +94,97 @@ pub fn fingerprint(program: &Program) -> String {
     format!("{:032x}", splay_simulator::recording::hash(&program.bytecode))
 }
 
-pub fn create(path: &Path, options: &Options, program: &Program, notes: bool) -> Result<Recorder, Failure> {
-    let header = NewHeader { build: build(), application: fingerprint(program), notes, options };
+#[derive(Serialize, Deserialize)]
+pub struct Trailer {
+    pub spec: RunSpec,
+    /// The absolute path at which the recording was written. It shows whether the recording has been moved since.
+    pub written_to: PathBuf,
+}
+
+/// A recording that still lacks its trailer.
+pub struct RecordingFile {
+    path: PathBuf,
+    file: File,
+    saved: SavedFiles,
+}
+
+pub fn create(
+    path: &Path,
+    spec: &RunSpec,
+    program: &Program,
+    notes: bool,
+) -> Result<(Recorder, RecordingFile), Failure> {
+    let unwritten = |source| Failure::Write { path: path.to_owned(), source };
+    let spec = &RunSpec { files: None, ..spec.clone() };
+    let header = NewHeader { build: build(), application: fingerprint(program), notes, spec };
     let header = serde_json::to_vec(&header).expect("plain data always has a JSON form");
-    let created = File::create(path).and_then(|file| Recorder::to(Box::new(BufWriter::new(file)), &header));
-    let created = created.map(|recorder| if notes { recorder.with_notes() } else { recorder });
-    created.map_err(|source| Failure::Write { path: path.to_owned(), source })
+    let file = File::create(path).map_err(unwritten)?;
+    let entries = BufWriter::new(file.try_clone().map_err(unwritten)?);
+    let recorder = Recorder::to(Box::new(entries), &header).map_err(unwritten)?;
+    let recording = RecordingFile { path: path.to_owned(), file, saved: SavedFiles::before_run(spec)? };
+    Ok((if notes { recorder.with_notes() } else { recorder }, recording))
+}
+
+impl RecordingFile {
+    /// Writes the last entries and the trailer.
+    pub fn finish(self, simulation: &mut Simulation, spec: &RunSpec) -> Result<(), Failure> {
+        let unwritten = |source| Failure::Write { path: self.path.clone(), source };
+        simulation.finish().map_err(unwritten)?;
+        let outputs: Vec<PathBuf> =
+            simulation.result_files().into_iter().map(|(_, file_use)| file_use.name).collect();
+        let files = self.saved.after_run(&outputs)?;
+        // The user may not want to pass these on.
+        let data = files.own.iter().filter(|(_, file)| matches!(file, SavedFile::Data(_)));
+        if let Some(names) = short_list(data.map(|(path, _)| path.as_path())) {
+            print_status(&format!("the recording includes data that the program opened: {names}"));
+        }
+        let large = files.own.iter().filter(|(_, file)| matches!(file, SavedFile::Large { .. }));
+        if let Some(names) = short_list(large.map(|(path, _)| path.as_path())) {
+            print_status(&format!("too large for the recording, but needed to replay it: {names}"));
+        }
+        let written_to = self.path.canonicalize().unwrap_or_default();
+        let trailer = Trailer { spec: RunSpec { files: Some(files), ..spec.clone() }, written_to };
+        trailer.write(&self.file).map_err(unwritten)
+    }
+}
+
+/// Names the first few files; `None`: there are none.
+pub fn short_list<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Option<String> {
+    const MAX_NAMED: usize = 5;
+    let names: Vec<_> = paths.into_iter().map(Path::to_string_lossy).collect();
+    match names.len() {
+        0 => None,
+        1..=MAX_NAMED => Some(names.join(", ")),
+        count => Some(format!("{} and {} more", names[..MAX_NAMED].join(", "), count - MAX_NAMED)),
+    }
+}
+
+impl Trailer {
+    fn write(&self, mut file: &File) -> io::Result<()> {
+        let length_of =
+            |bytes: &[u8]| u32::try_from(bytes.len()).map(u32::to_le_bytes).map_err(io::Error::other);
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        encoder.write_all(&serde_json::to_vec(self)?)?;
+        let mut frame = encoder.finish()?;
+        frame.extend(length_of(&frame)?);
+        frame.extend(TRAILER_MARK);
+        file.write_all(&[SKIPPABLE_FRAME.to_le_bytes(), length_of(&frame)?].concat())?;
+        file.write_all(&frame)
+    }
+
+    /// `None`: a release up to 0.5.0 made the recording, or its run was killed.
+    pub fn read(path: &Path) -> Result<Option<Trailer>, Failure> {
+        let read = || {
+            let (mut file, mut end) = (File::open(path)?, [0; 4 + TRAILER_MARK.len()]);
+            file.seek(SeekFrom::End(-(end.len() as i64)))?;
+            file.read_exact(&mut end)?;
+            let Some(length) = end.strip_suffix(TRAILER_MARK) else { return Ok(None) };
+            let length = u32::from_le_bytes(length.try_into().expect("four bytes are left"));
+            file.seek_relative(-i64::from(length) - end.len() as i64)?;
+            Ok(Some(serde_json::from_str(&io::read_to_string(GzDecoder::new(file))?)?))
+        };
+        read().map_err(|source| Failure::Recording { path: path.to_owned(), source })
+    }
 }
 
 /// Opens a recording and parses its header.

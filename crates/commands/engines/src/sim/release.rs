@@ -1,19 +1,9 @@
 //! Runs that an earlier release has simulated with another model.
 
-use std::path::Path;
-
-use splay_model::seed::Seeding;
-use splay_reporters::warnings::remark;
-
-use super::args::SimArgs;
-
 /// The first release with the present model of networks and files.
 const FIRST_WITH_PRESENT_MODEL: [u32; 2] = [0, 3];
 
-/// The option that repeats the connections of those releases.
-pub const EARLIER_TCP: &str = "--tcp=ideal";
-
-/// The option that also repeats their latency of packets within a host.
+/// The option that repeats those releases' connections, and their latency of packets within a host.
 pub const EARLIER_NETWORK: &str = "--tcp=earlier";
 
 /// Whether the release with this version had another model.
@@ -36,24 +26,4 @@ pub fn explain(version: &str, what: &str) -> String {
         "release {version} made {what}; later ones have corrected the model of networks, files and processors, and the \
          shipped programs (see the changelog). Use release {version} for an exact repetition"
     )
-}
-
-/// Selects the first seeding for the command that a hunt of an earlier release has printed. With other numbers the violation
-/// would seem to be gone.
-pub(super) fn follow_earlier_hunt(args: &mut SimArgs) {
-    let world = &mut args.world;
-    let found_seed = world.scenario.faults.as_deref().and_then(seed_of_earlier_hunt);
-    if world.seeding.chosen.is_none() && args.seeds.is_none() && found_seed == Some(world.seed) {
-        remark("a hunt of an earlier release found these faults, so they run with --seeding 1");
-        world.seeding.chosen = Some(Seeding::V1);
-    }
-}
-
-/// The seed of the violation in the report beside a hunt's script, if that report names no seeding.
-fn seed_of_earlier_hunt(script: &Path) -> Option<u64> {
-    let text =
-        std::fs::read(script.ends_with("found.faults").then(|| script.with_file_name("hunt.json"))?).ok()?;
-    let report: serde_json::Value = serde_json::from_slice(&text).ok()?;
-    let run = &report["violation"]["after"];
-    run["seed"].as_u64().filter(|_| run["seeding"].is_null())
 }

@@ -13,7 +13,6 @@ use splay_report::event::StopCause;
 use splay_reporters::perfetto::Perfetto;
 use splay_reporters::warnings::warn;
 use splay_runtime::profile::{start_profiler, take_profile};
-use splay_runtime::program::Program;
 use splay_simulator::Simulation;
 use splay_simulator::model::{DelaySource, ModelConfig};
 use splay_simulator::observer::Observer;
@@ -21,19 +20,20 @@ use splay_simulator::recording::{Entry, Recorder};
 use splay_simulator::simulation::{Progress, nodes};
 use splay_viewer::{ViewerRecorder, watch, write_page};
 
-use super::args::SimArgs;
 use super::capture::Capture;
 use super::folders::{FILES, InstanceFolders, copy_result};
 use super::listing::{format_entry, notable_entries};
 use super::memory::{self, MemoryForecast};
 use super::prefix::ForkedRun;
 use super::run_reporter::{RunReporter, append_to, lock};
+use super::saved_failure::SavedFailure;
+use super::task::{PageFile, SimTask};
 use super::{options, recording};
 use crate::report::draw::draw;
-use crate::report::options::Options;
 use crate::report::profile;
 use crate::report::run_folder::RunFolder;
 use crate::report::source_errors::ProgramSources;
+use crate::spec::RunSpec;
 
 /// Greatest number of entries of the recording that are printed after a violation.
 const PRINTED_ENTRIES: usize = 20;
@@ -48,26 +48,27 @@ const PAGE_FILE: &str = "page.html";
 pub(super) const STEPS_PER_CLOCK_READING: u32 = 64;
 
 /// Makes a run from its start, or from its common prefix with others.
-pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failure> {
-    let options = Options::simulated(args)?;
-    let program = Arc::new(match &args.program_name {
-        Some(name) => Program::load_as(&options.app, name)?,
-        None => Program::load(&options.app)?,
-    });
-    if options.churn.is_none() {
-        memory::check_least(options.instances)?;
+pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failure> {
+    let spec = &task.spec;
+    let saved_failure = SavedFailure::open(spec, &task.results.runs)?;
+    let program = Arc::new(spec.load_program()?);
+    if spec.churn.is_none() {
+        memory::check_least(spec.instances)?;
     }
-    let network = options::network(&options)?;
-    let scenario = options::scenario(&options)?;
+    let network = options::network(spec)?;
+    let scenario = options::scenario(spec)?;
     scenario.warn();
-    options::warn_of_disk_faults(&options, scenario.faults(), false);
+    options::warn_of_disk_faults(spec, scenario.faults(), false);
     options::warn_of_unused_queues(&network, &scenario);
-    let head = args.page.as_ref().map(|_| options.page_head()).transpose()?;
-    let mut recorder = match &args.record {
-        Some(path) => recording::create(path, &options, &program, args.page.is_some())?,
-        None => Recorder::new(),
+    let head = task.page.as_ref().map(|_| spec.page_head()).transpose()?;
+    let (mut recorder, recording) = match &task.record {
+        Some(path) => {
+            let (recorder, file) = recording::create(path, spec, &program, task.page.is_some())?;
+            (recorder, Some(file))
+        }
+        None => (Recorder::new(), None),
     };
-    let capture = args.pcap.as_deref().map(Capture::create).transpose()?;
+    let capture = task.pcap.as_deref().map(Capture::create).transpose()?;
     if let Some(capture) = &capture {
         recorder.set_observer(Capture::observer(capture));
     }
@@ -75,53 +76,53 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     if let Some((page, _)) = &page {
         recorder.set_observer(observe_both(page.observer(), capture.as_ref().map(Capture::observer)));
     }
-    if args.output.profile {
-        if options.jit {
+    if task.output.profile {
+        if spec.jit {
             warn(
                 "samples interrupt compiled code, so with --jit a profiled run can have another order of `pairs`",
             );
         }
         start_profiler().map_err(Failure::system("start the profiler"))?;
     }
-    let mut folder = RunFolder::create(&args.world.results, &options, scenario.churn.as_ref())?;
+    let mut folder = RunFolder::create(&task.results, spec, scenario.churn.as_ref())?;
     if let Some(ModelConfig { base: DelaySource::Topology(topology), sites, .. }) = &network.model {
-        folder.record_sites(topology, sites, &options)?;
+        folder.record_sites(topology, sites, spec)?;
     }
     let results = &folder.results;
-    let mut sink = folder.sink(&args.world.results, &args.output, &options)?;
-    if let Some(path) = &args.trace {
-        sink.add(Perfetto::create(path, &nodes(options.instances, options.first_port))?);
+    let mut sink = folder.sink(&task.results, &task.output, spec)?;
+    if let Some(path) = &task.trace {
+        sink.add(Perfetto::create(path, &nodes(spec.instances, spec.first_port))?);
     }
     if let Some((page, _)) = &page {
         sink.add(page.events());
     }
-    let reporter = RunReporter::new(&options, results, ProgramSources::of(&program), sink)?;
+    let reporter = RunReporter::new(spec, results, ProgramSources::of(&program), sink)?;
     let reporter = Arc::new(Mutex::new(reporter));
     let interrupt = listen(&reporter)?;
     let (_files, mut simulation) = match forked {
         Some(forked) => {
-            let faults = scenario.plan_or_empty(options.instances, options.seed)?;
+            let faults = scenario.plan_or_empty(spec.instances, spec.seed)?;
             forked.adopt(faults, results.folder(), &mut lock(&reporter))?
         }
         None => {
             let files = InstanceFolders::within(results.folder())?;
-            let config = options::configuration(&options, &scenario, program, network, &files)?;
+            let config = options::configuration(spec, &scenario, program, network, &files)?;
             let reports = lock(&reporter).reports();
             (files, Simulation::new(config, recorder, append_to(&reports))?)
         }
     };
-    simulation.worker().totals().discards_views.set(page.is_none() && !options.stores_views());
+    simulation.worker().totals().discards_views.set(page.is_none() && !spec.stores_views());
     interrupt.set_halt(simulation.worker().halt());
     let halt = simulation.worker().halt();
     crate::memory_guard::watch(move || halt.request())?;
-    if args.trace.is_some() {
+    if task.trace.is_some() {
         simulation.worker().trace_calls();
     }
     if let Some((page, _)) = &page {
         watch(&mut simulation, Some(page));
     }
 
-    let cause = simulate(&mut simulation, &reporter, &interrupt, args.time_limit)?;
+    let cause = simulate(&mut simulation, &reporter, &interrupt, spec.time_limit.unwrap_or(Duration::MAX))?;
     let tail = match cause {
         Some(StopCause::Violated) => simulation.recorder().borrow().tail(TAIL_ENTRIES),
         _ => Vec::new(),
@@ -148,17 +149,22 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
             let checks = reporter.run_state().checks();
             let is_convergence =
                 checks.iter().any(|check| (&check.name, check.kind) == (&first.name, CheckKind::Converges));
-            let is_strict = (options.faults.is_some() || options.churn.is_some()) && !args.excuse_deadlines;
+            let is_strict = (spec.faults.is_some() || spec.churn.is_some())
+                && spec.simulation.as_ref().is_some_and(|simulated| !simulated.excuse_deadlines);
             let hint = if is_convergence && is_strict { DEADLINE_HINT } else { "" };
-            repeat_message(&options, first.at, &chosen) + hint
+            repeat_message(spec, first.at, &chosen) + hint
         })
     })?;
-    if !args.own_files {
+    // The recording needs the input files as they were before the results are copied over them.
+    if let Some(recording) = recording {
+        recording.finish(&mut simulation, spec)?;
+    }
+    if !task.is_repetition {
         for (path, file_use) in simulation.result_files() {
             copy_result(&path, &file_use).map_err(|source| Failure::Write { path: file_use.name, source })?;
         }
         // A single instance looks like an ordinary script, so its user expects the files in the current folder.
-        if options.instances == 1 && simulation.has_state_in_files() {
+        if spec.instances == 1 && simulation.has_state_in_files() {
             let folder = results.folder().join(FILES).join("1");
             print_status(&format!(
                 "the files that the instance both read and wrote are in {}",
@@ -170,21 +176,24 @@ pub fn run(args: &SimArgs, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
         capture.borrow_mut().finish()?;
     }
     if let Some((page, head)) = page {
-        let path = args.page.clone().flatten().unwrap_or_else(|| results.folder().join(PAGE_FILE));
+        let path = match &task.page {
+            Some(PageFile::At(path)) => path.clone(),
+            _ => results.folder().join(PAGE_FILE),
+        };
         let data = page.data(head, (simulation.fingerprint().1, simulation.now()));
-        write_page(&path, &options.name, &data)?;
+        write_page(&path, &spec.name, &data)?;
         data.print_omissions();
         print_status(&format!("trace viewer: {}", path.display()));
     }
-    if let (Err(source), Some(path)) = (simulation.finish(), &args.record) {
-        return Err(Failure::Write { path: path.clone(), source });
-    }
-    if args.output.profile {
+    if task.output.profile {
         profile::write(&take_profile(), results)?;
     }
     // All instances have ended. To free their common Lua state takes long, and the process is about to end too.
     std::mem::forget(simulation);
-    let (status, drawn) = (reporter.run_state().status(), draw(results.folder(), &options.plot));
+    let (status, drawn) = (reporter.run_state().status(), draw(results.folder(), &spec.plot));
+    if let (Some(failure), 0) = (saved_failure, status) {
+        failure.explain_pass();
+    }
     Ok(ExitCode::from(if status == 0 { drawn } else { status }))
 }
 
@@ -256,22 +265,19 @@ fn simulate(
 const DEADLINE_HINT: &str = "splay: note: faults and churn give the nodes no extra time to converge, unless you add --excuse-deadlines\n";
 
 /// Formats the last entries before a violation, and the command that repeats it.
-fn repeat_message(options: &Options, stopped: Duration, tail: &[&Entry]) -> String {
+fn repeat_message(spec: &RunSpec, stopped: Duration, tail: &[&Entry]) -> String {
     let mut text = String::new();
     if !tail.is_empty() {
         text.push_str("splay: last events:\n");
         tail.iter().for_each(|entry| text.push_str(&format!("{}\n", format_entry(entry))));
     }
-    let mut words = options.command_line.clone();
-    let recorded = ["--record".to_owned(), format!("{}.rec", options.name)];
-    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
-    words.splice(end..end, recorded);
+    let words = options::words(spec, &[("--record", format!("{}.rec", spec.name))]);
     text.push_str(&format!(
         "splay: violated at {} with seed {}; to see it again: {}; splay replay {}.rec --until {}\n",
         duration_text(stopped),
-        options.seed,
+        spec.seed,
         shell_line(&words),
-        options.name,
+        spec.name,
         duration_text(stopped),
     ));
     text

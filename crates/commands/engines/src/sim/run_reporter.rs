@@ -12,7 +12,7 @@ use splay_model::quantity::duration_text;
 use splay_model::scenario::ScenarioReport;
 use splay_model::seed::Seed;
 use splay_report::EndReason;
-use splay_report::event::{Event, StopCause, rounded_seconds};
+use splay_report::event::{Event, EventKind, StopCause, rounded_seconds};
 use splay_reporters::RunSink;
 use splay_reporters::counters::{Counters, Totals};
 use splay_reporters::results::{Results, WriteError};
@@ -22,8 +22,8 @@ use splay_runtime::worker::WorkerLoad;
 use splay_simulator::simulation::Sample;
 use splay_simulator::{EPOCH, Simulation};
 
-use crate::report::options::Options;
 use crate::report::source_errors::ProgramSources;
+use crate::spec::RunSpec;
 
 /// Interval of updates of the progress line and of log files.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
@@ -44,6 +44,8 @@ struct Figures {
     message_bytes: u64,
     drops: u64,
     calls: u64,
+    /// The last line that instance 1 printed.
+    last_line: String,
 }
 
 /// Reports of the instances that have not been handled.
@@ -73,7 +75,7 @@ impl Snapshot {
 
 /// The sink of a simulated run, and the files that only a simulation has.
 pub struct RunReporter {
-    options: Options,
+    spec: RunSpec,
     results: Results,
     sources: ProgramSources,
     sink: RunSink,
@@ -84,6 +86,7 @@ pub struct RunReporter {
     next_tick: Duration,
     snapshot: Snapshot,
     finished: bool,
+    last_line: Vec<u8>,
 }
 
 /// Locks the reporter. It stays valid if another thread panics.
@@ -93,7 +96,7 @@ pub fn lock(run: &Mutex<RunReporter>) -> MutexGuard<'_, RunReporter> {
 
 impl RunReporter {
     pub fn new(
-        options: &Options,
+        spec: &RunSpec,
         results: &Results,
         sources: ProgramSources,
         sink: RunSink,
@@ -102,7 +105,7 @@ impl RunReporter {
             sources,
             sink,
             counters: Counters::create(results)?,
-            options: options.clone(),
+            spec: spec.clone(),
             results: results.clone(),
             reports: ReportQueue::default(),
             begun: Instant::now(),
@@ -110,6 +113,7 @@ impl RunReporter {
             next_tick: REPORT_INTERVAL,
             snapshot: Snapshot::default(),
             finished: false,
+            last_line: Vec::new(),
         })
     }
 
@@ -165,6 +169,9 @@ impl RunReporter {
             }
             let Some(event) = event else { return };
             self.sink.publish(&event);
+            if let EventKind::Output { instance: 1, line, .. } = event.what {
+                self.last_line = line;
+            }
         }
     }
 
@@ -174,7 +181,7 @@ impl RunReporter {
         let waiting = simulation.unstarted() + simulation.worker().unbegun() as u32;
         bar.set_message(match self.run_state().cause() {
             Some(cause) => format!("stopping ({cause}), {up} up"),
-            None if waiting > 0 && self.options.churn.is_none() => format!(
+            None if waiting > 0 && self.spec.churn.is_none() => format!(
                 "{} of {} started",
                 self.run_state().total().saturating_sub(waiting),
                 self.run_state().total()
@@ -241,7 +248,7 @@ impl RunReporter {
         let Snapshot { sample, entries, hash, results_hash } = self.snapshot;
         let taken = self.begun.elapsed();
         let figures = Figures {
-            seed: self.options.seed,
+            seed: self.spec.seed,
             recording: format!("{hash:032x}"),
             results: format!("{results_hash:032x}"),
             entries,
@@ -252,6 +259,7 @@ impl RunReporter {
             message_bytes: sample.network.bytes,
             drops: sample.network.drops,
             calls: sample.calls,
+            last_line: String::from_utf8_lossy(&self.last_line).into_owned(),
         };
         self.results.write_json("simulation.json", &figures)?;
         let sum = format!(
@@ -263,7 +271,7 @@ impl RunReporter {
             self.start_time.as_secs_f64(),
             speed_up(sample.at, taken.saturating_sub(self.start_time)),
             sample.network.messages,
-            self.options.seed,
+            self.spec.seed,
         );
         // A closed standard error is no failure.
         let _ = io::stderr().write_all(sum.as_bytes());

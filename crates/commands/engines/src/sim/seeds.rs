@@ -18,8 +18,8 @@ use splay_reporters::results::{Results, read_json};
 use splay_runtime::program::Program;
 
 use super::args::{Seeds, SimArgs};
-use super::compare::command;
-use crate::report::options::Options;
+use super::task::SimTask;
+use crate::spec::RunSpec;
 
 /// The result of a seed in seeds.json.
 #[derive(Debug, Serialize)]
@@ -44,11 +44,6 @@ impl SeedResult {
         let simulation = read_json(&folder.join("simulation.json"));
         let summary = read_json(&folder.join("summary.json"));
         let count = |value: &Value| value.as_u64().unwrap_or_default();
-        let last_line = std::fs::read(folder.join("instances/1.log")).unwrap_or_default();
-        let last_line = String::from_utf8_lossy(&last_line);
-        // Lines of the instance itself have no mark after the time.
-        let own = |line: &&str| !line.get(10..).unwrap_or_default().starts_with(['=', '!']);
-        let last_line = last_line.lines().rfind(own).and_then(|line| line.get(10..)).unwrap_or_default();
         SeedResult {
             seed,
             status,
@@ -60,7 +55,7 @@ impl SeedResult {
             messages: count(&simulation["messages"]),
             failed: count(&summary["failed"]),
             threads_died: count(&summary["usage"]["thread_errors"]),
-            last_line: last_line.to_owned(),
+            last_line: simulation["last_line"].as_str().unwrap_or_default().to_owned(),
             checks: serde_json::from_value(summary["checks"].clone()).unwrap_or_default(),
         }
     }
@@ -68,18 +63,15 @@ impl SeedResult {
 
 /// Runs all seeds and prints a table.
 pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
-    let mut options = Options::simulated(args)?;
+    let mut spec = RunSpec::simulated(args)?;
     // The command for a single seed is in that seed's folder.
-    if let Some(at) = options.command_line.iter().position(|word| word == "--seed") {
-        let independent = args.independent.then(|| "--independent".to_owned());
-        options
-            .command_line
-            .splice(at..at + 2, ["--seeds".to_owned(), seeds.to_string()].into_iter().chain(independent));
-    }
-    Program::load(&options.app)?;
-    super::options::network(&options)?;
-    let results = Results::begin(&args.world.results.runs, &options.name)?;
-    results.write_json("options.json", &options)?;
+    let mut more = vec![("--seeds", seeds.to_string())];
+    more.extend(args.independent.then(|| ("--independent", String::new())));
+    spec.command_line = super::options::words(&spec, &more);
+    Program::load(&spec.app)?;
+    super::options::network(&spec)?;
+    let results = Results::begin(&args.world.results.runs, &spec.name)?;
+    results.write_json("options.json", &spec)?;
     let interrupt = Interrupt::listen(|| {})?;
 
     let bar = if args.world.results.no_progress { None } else { progress::bar() };
@@ -105,11 +97,14 @@ pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
         ));
     }
     let well = rows.iter().filter(|row| row.status == 0).count();
-    print_status(&format!(
-        "{well} of {} seeds ended well, results in {}",
-        rows.len(),
-        results.folder().display()
-    ));
+    let outcome = match (seeds.list(), &rows[..]) {
+        ([seed], [row]) if *seed > 1 => {
+            let verdict = if row.status == 0 { "passed" } else { "failed" };
+            format!("ran only seed {seed}, which {verdict} (for {seed} runs, write --seeds 1-{seed})")
+        }
+        _ => format!("{well} of {} seeds ended well", rows.len()),
+    };
+    print_status(&format!("{outcome}, results in {}", results.folder().display()));
     let broken = rows.iter().any(|row| row.status == STATUS_BROKEN);
     Ok(ExitCode::from(match () {
         () if interrupt.is_requested() => STATUS_INTERRUPTED,
@@ -130,7 +125,7 @@ fn run_all(
     let commands = seeds.list().iter().map(|&seed| {
         let mut args = args.clone();
         args.world.seed = seed;
-        command(&Options::simulated(&args)?, &folder(seed), &[])
+        SimTask::quiet(RunSpec::simulated(&args)?, &folder(seed)).command()
     });
     let exits = execute_all(commands, cores(), interrupt, bar.map(|bar| (bar, "seeds")))?;
     let name = args.world.app.file_stem().unwrap_or_default();

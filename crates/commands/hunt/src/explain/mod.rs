@@ -27,7 +27,7 @@ mod verdict;
 use std::sync::Arc;
 
 use splay_common::failure::{Failure, print_status};
-use splay_engines::report::options::Options;
+use splay_engines::spec::RunSpec;
 use splay_runtime::host::VERDICT;
 use splay_runtime::program::Program;
 use splay_viewer::explanation::Explanation;
@@ -45,11 +45,11 @@ pub struct Explained {
 
 /// Explains the first violation of a simulation; `None`: it has none.
 pub fn explain(
-    options: &Options,
+    spec: &RunSpec,
     program: &Arc<Program>,
     judgement: Judgement,
 ) -> Result<Option<Explained>, Failure> {
-    let rerun = Rerun { options, program, judgement };
+    let rerun = Rerun { spec, program, judgement };
     let trace = rerun.trace()?;
     let Some(found) = &trace.found else { return Ok(None) };
     let is_of_states = found.kind.reads_exposed_states();
@@ -63,7 +63,7 @@ pub fn explain(
     let mut difference = difference::from_passing_run(&rerun, &trace, messages)?;
     difference.extend(backoff_hint(&trace, found));
     let explanation = Explanation { lines, difference };
-    let picture = diagram::draw(&options.name, found, &explanation, &trace);
+    let picture = diagram::draw(&spec.name, found, &explanation, &trace);
     Ok(Some(Explained { found: found.clone(), explanation, picture }))
 }
 

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use splay_common::failure::Failure;
 use splay_drivers::driver::{Cause, Step};
-use splay_engines::report::options::Options;
 use splay_engines::sim::folders::InstanceFolders;
 use splay_engines::sim::options;
+use splay_engines::spec::RunSpec;
 use splay_model::script::Script;
 use splay_runtime::program::Program;
 use splay_runtime::vm::inspection::data_flow::{
@@ -31,7 +31,7 @@ pub type EventId = usize;
 
 /// A run that can be repeated.
 pub struct Rerun<'a> {
-    pub options: &'a Options,
+    pub spec: &'a RunSpec,
     pub program: &'a Arc<Program>,
     pub judgement: Judgement,
 }
@@ -129,17 +129,17 @@ pub fn end_of(event: EventId) -> Point {
 impl Rerun<'_> {
     /// The faults of the run.
     pub fn script(&self) -> Result<Script, Failure> {
-        Ok(options::scenario(self.options)?.faults().cloned().unwrap_or_default())
+        Ok(options::scenario(self.spec)?.faults().cloned().unwrap_or_default())
     }
 
     /// Configures the run, or one with other faults. The folders must outlive it.
     pub fn configure(&self, faults: Option<Script>) -> Result<(SimulationConfig, InstanceFolders), Failure> {
-        let mut scenario = options::scenario(self.options)?;
+        let mut scenario = options::scenario(self.spec)?;
         if let Some(script) = faults {
             scenario = scenario.with_faults(PathBuf::from("found.faults"), script);
         }
-        let (files, network) = (InstanceFolders::temporary("explain")?, options::network(self.options)?);
-        Ok((options::configuration(self.options, &scenario, self.program.clone(), network, &files)?, files))
+        let (files, network) = (InstanceFolders::temporary("explain")?, options::network(self.spec)?);
+        Ok((options::configuration(self.spec, &scenario, self.program.clone(), network, &files)?, files))
     }
 
     /// Executes the run with the flow of its data.
@@ -153,7 +153,7 @@ impl Rerun<'_> {
     pub fn follow(&self, config: SimulationConfig) -> Result<Trace, Failure> {
         let tracing = Rc::new(RefCell::new(Tracing::default()));
         let observer = tracing.clone();
-        let limit = self.options.time_limit.unwrap_or(Duration::MAX);
+        let limit = self.spec.time_limit.unwrap_or(Duration::MAX);
         let outcome = observe::<()>(config, limit, self.judgement, true, |simulation| {
             simulation.follow_steps();
             simulation.recorder().borrow_mut().set_observer(Box::new(move |observation| match observation {

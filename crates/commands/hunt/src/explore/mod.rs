@@ -21,10 +21,12 @@ use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED,
 use splay_common::interrupt::Interrupt;
 use splay_common::pool::cores;
 use splay_common::shell::shell_line;
-use splay_engines::report::options::Options;
+use splay_common::temporary::TemporaryFolder;
 use splay_engines::sim::folders::InstanceFolders;
 use splay_engines::sim::fork::leave;
 use splay_engines::sim::options;
+use splay_engines::sim::saved_failure::{self, SCHEDULE};
+use splay_engines::spec::{RELEASE, RunSpec};
 use splay_model::quantity::duration_text;
 use splay_report::checks::Checks;
 use splay_report::event::rounded_seconds;
@@ -44,7 +46,6 @@ use files::BranchFiles;
 use search::{Exploration, fork};
 use shared::Shared;
 
-const SCHEDULE: &str = "found.schedule";
 const PICTURE: &str = "found.svg";
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
@@ -59,11 +60,11 @@ enum End {
 
 pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
     args.check()?;
-    let options = Options::simulated(&args.simulation(None))?;
-    let program = Arc::new(Program::load(&options.app)?);
-    warn_of_single_node(&options);
+    let spec = RunSpec::simulated(&args.simulation(None))?;
+    let program = Arc::new(Program::load(&spec.app)?);
+    warn_of_single_node(&spec);
     let files = InstanceFolders::temporary("explore")?;
-    let config = configuration(&options, program.clone(), &files)?;
+    let config = configuration(&spec, program.clone(), &files)?;
     let shared = Shared::create().map_err(Failure::system("map shared memory"))?;
     let exploration = Exploration {
         shared,
@@ -77,12 +78,12 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
         None => leave(search(&exploration, args.depth.into())),
         Some(searcher) => searcher,
     };
-    let results = Results::begin(&args.world.results.runs, &options.name)?;
+    let results = Results::begin(&args.world.results.runs, &spec.name)?;
     let end = watch(args, shared, searcher)?;
     if shared.has_mixed_files.load(SeqCst) {
         return Err(Failure::Usage(format!(
             "{}: the program writes files, and keeps one open that an exploration cannot copy, such as an object store; use `splay hunt`",
-            options.app.display()
+            spec.app.display()
         )));
     }
     let violation = match shared.found() {
@@ -100,12 +101,12 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
 }
 
 fn configuration(
-    options: &Options,
+    spec: &RunSpec,
     program: Arc<Program>,
     files: &InstanceFolders,
 ) -> Result<SimulationConfig, Failure> {
-    let (network, scenario) = (options::network(options)?, options::scenario(options)?);
-    let config = options::configuration(options, &scenario, program, network, files)?;
+    let (network, scenario) = (options::network(spec)?, options::scenario(spec)?);
+    let config = options::configuration(spec, &scenario, program, network, files)?;
     // A process with a watching thread could not be copied.
     Ok(SimulationConfig { slice: None, ..config })
 }
@@ -177,7 +178,7 @@ impl Violation {
     ) -> Result<Violation, Failure> {
         let lines: String = path.iter().map(|one| format!("{one}\n")).collect();
         results.write(SCHEDULE, lines.as_bytes())?;
-        let again = Options::simulated(&args.simulation(Some(results.folder().join(SCHEDULE))))?;
+        let again = RunSpec::simulated(&args.simulation(Some(results.folder().join(SCHEDULE))))?;
         let Some(Explained { found, explanation, picture }) = explain(&again, program, args.judgement())?
         else {
             return Err(Failure::System {
@@ -186,6 +187,12 @@ impl Violation {
             });
         };
         results.write(PICTURE, picture.as_bytes())?;
+        saved_failure::record(
+            &again,
+            results,
+            TemporaryFolder::create("explore")?.path(),
+            &Interrupt::listen(|| {})?,
+        )?;
         Ok(Violation {
             found,
             decisions: path.len(),
@@ -221,6 +228,7 @@ fn report(
         })
     });
     let all = json!({
+        "version": RELEASE,
         "runs": runs,
         "states": states,
         "covered_decisions": covered,

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use splay_engines::sim::args::{SimArgs, WorldArgs};
+use splay_engines::sim::task::from_json;
+use splay_engines::spec::RunSpec;
 use splay_machines::MachineArgs;
 use splay_model::quantity::positive_duration;
 
@@ -143,9 +145,9 @@ pub struct HuntArgs {
     #[arg(long, help_heading = "Output")]
     #[arg(hide_short_help = true)]
     pub json: bool,
-    /// Read requests for runs from standard input: this process is a runner of a hunt.
-    #[arg(long = "worker", hide = true)]
-    pub runner: bool,
+    /// Read requests for runs from standard input: this process is a runner of a hunt that varies this spec.
+    #[arg(long = "worker", hide = true, value_parser = from_json::<RunSpec>)]
+    pub runner: Option<RunSpec>,
 }
 
 impl HuntArgs {
@@ -154,12 +156,5 @@ impl HuntArgs {
         let mut world = self.world.clone();
         world.scenario.faults = None;
         SimArgs::quiet(world, self.time_limit)
-    }
-
-    /// Gives a run its number of nodes. Under `--churn` that number is fixed, and `-n` only counts the nodes of the start.
-    pub(super) fn resize(sim: &mut SimArgs, nodes: u32) {
-        if sim.world.scenario.churn.churn.is_none() {
-            sim.world.instances = nodes;
-        }
     }
 }

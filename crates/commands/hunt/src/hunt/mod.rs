@@ -34,8 +34,8 @@ use indicatif::ProgressBar;
 use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_engines::input::scenario::{Scenario, ScenarioSource};
-use splay_engines::report::options::Options;
 use splay_engines::sim;
+use splay_engines::spec::RunSpec;
 use splay_model::quantity::duration_text;
 use splay_model::script::Script;
 use splay_model::seed::Seed;
@@ -99,25 +99,28 @@ impl SearchControl<'_> {
 
 /// Searches, or serves as a runner of another hunt.
 pub fn execute(args: &HuntArgs) -> Result<ExitCode, Failure> {
-    if args.runner { runner::serve(args) } else { run(args) }
+    match &args.runner {
+        Some(spec) => runner::serve(spec),
+        None => run(args),
+    }
 }
 
 /// Searches for a violation, shrinks it and reports it.
 fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     args.world.network.check_units()?;
     let own = script(args)?;
-    let options = Options::simulated(&args.simulation())?;
+    let spec = RunSpec::simulated(&args.simulation())?;
     // Errors of the application and the network are reported once, before any runner starts.
-    Program::load(&options.app)?;
-    sim::options::network(&options)?;
-    if let (Some(path), Some(_)) = (&options.churn, sim::options::scenario(&options)?.faults()) {
+    Program::load(&spec.app)?;
+    sim::options::network(&spec)?;
+    if let (Some(path), Some(_)) = (&spec.churn, sim::options::scenario(&spec)?.faults()) {
         return Err(Failure::Usage(format!(
             "{}: give a hunt its faults with --faults, not with --churn",
             path.display()
         )));
     }
-    splay_engines::report::options::viewer_words(&options.app)?;
-    let results = Results::begin(&args.world.results.runs, &options.name)?;
+    splay_engines::spec::viewer_words(&spec.app)?;
+    let results = Results::begin(&args.world.results.runs, &spec.name)?;
     let interrupt = Interrupt::listen(|| {})?;
     let user_faults = own.is_some();
     let kinds = match (&args.kinds[..], user_faults) {
@@ -127,30 +130,29 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     };
     let has_disk_kind =
         kinds.iter().any(|kind| matches!(kind, kind::FaultKind::Wipe | kind::FaultKind::Disk));
-    sim::options::warn_of_disk_faults(&options, own.as_ref(), has_disk_kind);
-    let spared = spared_nodes(&args.spare, &options.groups)
+    sim::options::warn_of_disk_faults(&spec, own.as_ref(), has_disk_kind);
+    let spared = spared_nodes(&args.spare, &spec.groups)
         .map_err(|error| Failure::Usage(format!("--spare: {error}")))?;
     let limits = FaultLimits { spared, at_most: args.at_most.clone() };
-    let twins =
-        TwinChoice::new(args.twins.unwrap_or(0), options.instances, &limits).map_err(Failure::Usage)?;
+    let twins = TwinChoice::new(args.twins.unwrap_or(0), spec.instances, &limits).map_err(Failure::Usage)?;
     let script = twins.first(&own.unwrap_or_default());
     let has_twins = script.twin_count() > 0;
-    let has_fixed_size = options.churn.is_some() || !options.groups.is_empty() || has_twins;
-    if args.twins.is_some_and(|count| count > 0 && count + 1 == options.instances) {
+    let has_fixed_size = spec.churn.is_some() || !spec.groups.is_empty() || has_twins;
+    if args.twins.is_some_and(|count| count > 0 && count + 1 == spec.instances) {
         note("checks see only the one node without a twin, so they cannot compare nodes");
     }
-    let takes_churn = options.churn.is_none() && !has_twins;
+    let takes_churn = spec.churn.is_none() && !has_twins;
     if !takes_churn && kinds.iter().any(|kind| kind.is_churn()) {
         return Err(Failure::Usage(
             "--kinds: joins and leaves can't be combined with --churn or twins".into(),
         ));
     }
-    warn_of_single_node(&options);
+    warn_of_single_node(&spec);
     let until = args.time_limit * 3 / 5;
-    let generator = FaultGenerator { nodes: options.instances, twins: Vec::new(), until, kinds, limits };
+    let generator = FaultGenerator { nodes: spec.instances, twins: Vec::new(), until, kinds, limits };
     let start = TestCase {
-        seed: options.seed,
-        instances: options.instances,
+        seed: spec.seed,
+        instances: spec.instances,
         limit: args.time_limit,
         script,
         latency: None,
@@ -158,7 +160,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     };
     let corpus = args.corpus.as_deref().map(|folder| Corpus::open(folder, &start)).transpose()?;
     let mut stats = SearchStats::default();
-    let mut pool = RunnerPool::new(Runners::start(args, &options, &interrupt)?, generator);
+    let mut pool = RunnerPool::new(Runners::start(args, &spec, &interrupt)?, generator);
     let judge_after = if has_twins {
         start.limit.max(verdict::NEVER)
     } else {
@@ -166,7 +168,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     };
     (pool.judge_after, pool.own_faults) = (Some(judge_after), user_faults.then(|| start.script.clone()));
     pool.failures = args.failures;
-    pool.with_churn = options.churn.as_ref().map(|_| args.simulation());
+    pool.with_churn = spec.churn.is_some().then(|| spec.clone());
     let first = run_once(&start, &mut pool, &interrupt)?;
     first.warnings.iter().for_each(|warning| print_status(&format!("warning: {warning}")));
     // The search makes this run again, and a runner tells things once.
@@ -195,7 +197,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         if !user_faults {
             assumptions::add_tolerated(&first.tolerated, &mut pool.generator)?;
         }
-        assumptions::apply(&first.assumptions, &options.groups, &mut pool.generator)?;
+        assumptions::apply(&first.assumptions, &spec.groups, &mut pool.generator)?;
         pool.generator.kinds.retain(|kind| takes_churn || !kind.is_churn());
     }
     assumptions::note_untried(&first.tolerated, &pool.generator);
@@ -206,7 +208,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let generator = pool.generator.clone();
     let permanent = args
         .permanent
-        .then(|| PermanentFaults::new(&generator, &options.groups, &deadlines.waiting_nodes))
+        .then(|| PermanentFaults::new(&generator, &spec.groups, &deadlines.waiting_nodes))
         .transpose();
     let permanent = permanent.map_err(|error| Failure::Usage(format!("--permanent: {error}")))?;
     if args.permanent && deadlines.longest_wait.is_none() {
@@ -233,12 +235,12 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let missing_verdict = if has_twins { Gap::Twins } else { Gap::DuringFaults };
     let is_ignored = first.verdict != VerdictState::Absent && !pool.needs_verdict;
     stats.conclude(&first.checks, is_ignored.then_some(missing_verdict));
-    results.write(coverage_page::FILE, coverage_page::page(&options.name, &stats).as_bytes())?;
+    results.write(coverage_page::FILE, coverage_page::page(&spec.name, &stats).as_bytes())?;
     if let Some(corpus) = &corpus {
         stats.productive.iter().try_for_each(|case| corpus.keep(case))?;
     }
     stats.awaits_progress = deadlines.longest_wait.is_some();
-    let mut report = HuntReport::new(args, &results, stats);
+    let mut report = HuntReport::new(args, &spec, &results, stats);
     if let Some(failing) = failing? {
         report.save_original(&failing, &pool)?;
         let mut shrinker = Shrinker {
@@ -282,8 +284,8 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
 }
 
 /// `-n` has the default 1, with which no fault of the network has any effect.
-pub(crate) fn warn_of_single_node(options: &Options) {
-    if options.instances == 1 {
+pub(crate) fn warn_of_single_node(spec: &RunSpec) {
+    if spec.instances == 1 {
         print_status(
             "warning: the runs have only one node, so nothing between nodes is tested; set their number with -n",
         );
@@ -347,7 +349,7 @@ fn script(args: &HuntArgs) -> Result<Option<Script>, Failure> {
         let message = format!("{}: the file of --churn decides which nodes join and leave", path.display());
         return Err(Failure::Usage(message));
     }
-    let Options { instances: nodes, groups, .. } = Options::simulated(&args.simulation())?;
+    let RunSpec { instances: nodes, groups, .. } = RunSpec::simulated(&args.simulation())?;
     let loaded = loaded.with_groups(&groups)?;
     let twins = loaded.twins(nodes)?.len() as u32;
     if twins > 0 && (args.twins.is_some() || args.world.scenario.churn.churn.is_some()) {

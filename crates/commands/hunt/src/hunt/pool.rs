@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use splay_common::failure::Failure;
 use splay_common::pool::ChildEvent;
-use splay_engines::report::options::Options;
-use splay_engines::sim::args::SimArgs;
+use splay_engines::spec::RunSpec;
 use splay_machines::RemoteEvent;
 use splay_model::script::Script;
 
@@ -39,8 +38,8 @@ pub struct RunnerPool {
     pub own_faults: Option<Script>,
     /// See [`RunRequest`].
     pub failures: bool,
-    /// The arguments of a run with `--churn`, whose script creates a different number of nodes with each seed.
-    pub with_churn: Option<SimArgs>,
+    /// A run with `--churn`, whose script creates a different number of nodes with each seed.
+    pub with_churn: Option<RunSpec>,
 }
 
 struct RequestedRun {
@@ -88,10 +87,10 @@ impl RunnerPool {
 
     /// Requests a run. The caller has checked that a runner is idle. `detailed` asks for the packets too.
     pub fn submit(&mut self, mut case: TestCase, detailed: bool) -> RunId {
-        if let Some(sim) = &mut self.with_churn {
-            sim.world.set_seed(case.seed);
+        if let Some(spec) = &self.with_churn {
+            let seeded = RunSpec { seed: case.seed, ..spec.clone() }.with_nodes(case.instances);
             // If the script fails with this seed, the runner says why.
-            case.instances = Options::simulated(sim).map_or(case.instances, |options| options.instances);
+            case.instances = seeded.map_or(case.instances, |spec| spec.instances);
             case.script = without_nodes_above(&case.script, case.instances);
         }
         // Groups alone are no script.

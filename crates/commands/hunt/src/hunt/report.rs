@@ -2,21 +2,18 @@
 //! its explanation.
 
 use std::io::{self, Write};
-use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
+use splay_common::failure::{Failure, print_status};
 use splay_common::interrupt::Interrupt;
-use splay_common::pool::execute_all;
 use splay_common::shell::shell_line;
 use splay_common::temporary::TemporaryFolder;
 use splay_engines::replay::repeat_run;
-use splay_engines::report::options::Options;
-use splay_engines::sim::command;
-use splay_engines::sim::options::lua_states;
+use splay_engines::sim::saved_failure::{self, ORIGINAL_SCRIPT, RECORDING, SCRIPT};
+use splay_engines::spec::RunSpec;
 use splay_model::seed::Seed;
 use splay_report::event::rounded_seconds;
 use splay_reporters::results::Results;
@@ -34,13 +31,12 @@ use crate::explain::{self, explain};
 use crate::monitor::{FaultEvents, FoundViolation, Judgement};
 use crate::unchecked;
 
-const SCRIPT: &str = "found.faults";
-const ORIGINAL_SCRIPT: &str = "original.faults";
 const PICTURE: &str = "found.svg";
 const PAGE: &str = "found.html";
 
 pub struct HuntReport<'a> {
     args: &'a HuntArgs,
+    spec: &'a RunSpec,
     results: &'a Results,
     pub stats: SearchStats,
     violation: Option<ViolationReport>,
@@ -114,8 +110,13 @@ impl RunSize {
 
 impl<'a> HuntReport<'a> {
     /// A report without a violation.
-    pub fn new(args: &'a HuntArgs, results: &'a Results, stats: SearchStats) -> HuntReport<'a> {
-        HuntReport { args, results, stats, violation: None, original: Vec::new() }
+    pub fn new(
+        args: &'a HuntArgs,
+        spec: &'a RunSpec,
+        results: &'a Results,
+        stats: SearchStats,
+    ) -> HuntReport<'a> {
+        HuntReport { args, spec, results, stats, violation: None, original: Vec::new() }
     }
 
     /// Whether one run violated a check, or no run reached a declared state.
@@ -134,36 +135,33 @@ impl<'a> HuntReport<'a> {
         unchecked::reason(checks).or(is_unproven.then(|| unproven.to_owned()))
     }
 
-    /// The options of `splay sim` for a run whose faults are in a file of the results.
-    fn options_of(&self, case: &TestCase, file: &str, rules: &RunRules) -> Result<Options, Failure> {
-        let mut sim = self.args.simulation();
-        // The runners keep the hunt's Lua states when they try fewer instances.
-        sim.world.lua_states = lua_states(&Options::simulated(&sim)?);
-        sim.world.set_seed(case.seed);
-        HuntArgs::resize(&mut sim, case.instances);
-        sim.judge_after = rules.judge_after;
-        sim.excuse_deadlines =
-            self.args.world.scenario.faults.is_none() && (rules.needs_excuse || case.script.core().is_some());
+    /// The spec of a run whose faults are in a file of the results.
+    fn spec_of(&self, case: &TestCase, file: &str, rules: &RunRules) -> Result<RunSpec, Failure> {
+        let mut spec = RunSpec { seed: case.seed, ..self.spec.clone() };
         // The run may have waited for its verdict.
         let is_late = rules.violated_at > case.limit;
-        sim.time_limit =
-            if is_late { Duration::from_secs(rules.violated_at.as_secs() + 1) } else { case.limit };
+        spec.time_limit =
+            Some(if is_late { Duration::from_secs(rules.violated_at.as_secs() + 1) } else { case.limit });
+        let simulated = spec.simulated_mut();
+        simulated.judge_after = rules.judge_after;
+        simulated.excuse_deadlines =
+            self.args.world.scenario.faults.is_none() && (rules.needs_excuse || case.script.core().is_some());
         if let Some(latency) = case.latency {
-            sim.world.network = sim.world.network.with_latency(latency);
+            simulated.network = simulated.network.with_latency(latency);
         }
         let faults = case.script.to_string();
         self.results.write(file, faults.as_bytes())?;
         if !faults.is_empty() {
-            sim.world.scenario.faults = Some(self.results.folder().join(file));
+            spec.faults = Some(self.results.folder().join(file));
         }
-        Options::simulated(&sim)
+        spec.with_nodes(case.instances)
     }
 
     /// Saves the run that first showed the violation, before shrinking begins. Its script starts with the command that repeats it.
     pub fn save_original(&mut self, failing: &FailingRun, pool: &RunnerPool) -> Result<(), Failure> {
         let judge_after = pool.judge_after_in(&failing.case);
         let rules = RunRules { judge_after, needs_excuse: true, violated_at: failing.found.at };
-        self.original = self.options_of(&failing.case, ORIGINAL_SCRIPT, &rules)?.command_line;
+        self.original = self.spec_of(&failing.case, ORIGINAL_SCRIPT, &rules)?.command_line;
         let command = shell_line(&self.original).replace('\n', "\n# ");
         Ok(self.results.write(ORIGINAL_SCRIPT, format!("# {command}\n{}", failing.case.script).as_bytes())?)
     }
@@ -186,7 +184,7 @@ impl<'a> HuntReport<'a> {
         let needs_excuse = after.as_ref().is_none_or(|outcome| outcome.excused.is_some());
         let judge_after = pool.judge_after_in(&small);
         let again =
-            self.options_of(&small, SCRIPT, &RunRules { judge_after, needs_excuse, violated_at: found.at })?;
+            self.spec_of(&small, SCRIPT, &RunRules { judge_after, needs_excuse, violated_at: found.at })?;
         let program = Arc::new(Program::load(&again.app)?);
         let judgement =
             Judgement { failures: pool.failures, check_time: again.check_time, verdict_after: judge_after };
@@ -200,7 +198,7 @@ impl<'a> HuntReport<'a> {
         write_page(&self.results.folder().join(PAGE), &again.name, &page.data)?;
         self.violation = Some(ViolationReport {
             confirmed: !interrupt.is_requested()
-                && repeats_violation(&again, &found, pool.failures, interrupt)?,
+                && repeats_violation(&again, self.results, &found, pool.failures, interrupt)?,
             unconfirmed: interrupt.is_requested(),
             name: found.name,
             message: found.message,
@@ -224,6 +222,7 @@ impl<'a> HuntReport<'a> {
     pub fn print(&self, is_interrupted: bool) -> Result<(), Failure> {
         let unreached: Vec<&String> = self.stats.unreached().collect();
         let all = json!({
+            "version": self.spec.version,
             "runs": self.stats.runs,
             "virtual_seconds": rounded_seconds(self.stats.virtual_time),
             // Runs share no prefix, but readers of the file expect the field.
@@ -348,6 +347,12 @@ impl<'a> HuntReport<'a> {
                 "it could not be reproduced: the run depends on something outside the simulation (splay sim --verify)",
             );
         }
+        if violation.confirmed {
+            print_status(&format!(
+                "recording, with the program: {}",
+                self.results.folder().join(RECORDING).display()
+            ));
+        }
         print_status(&format!("to see it again: {}", shell_line(&violation.command_line)));
         if !violation.faults.is_empty() {
             print_status(&format!("injected faults, {}:", self.results.folder().join(SCRIPT).display()));
@@ -355,21 +360,20 @@ impl<'a> HuntReport<'a> {
     }
 }
 
-/// Executes the command that the user will execute; returns whether it violates the same check.
+/// Records the run that the user will execute; returns whether it violates the same check.
 fn repeats_violation(
-    options: &Options,
+    spec: &RunSpec,
+    results: &Results,
     found: &FoundViolation,
     failures: bool,
     interrupt: &Interrupt,
 ) -> Result<bool, Failure> {
     let temporary = TemporaryFolder::create("hunt")?;
-    let command = command(options, temporary.path(), &["--own-files".as_ref()]);
-    let exits = execute_all([command].into_iter(), 1, interrupt, None)?;
-    let has_failed = exits.first().and_then(ExitStatus::code) == Some(STATUS_INSTANCE_FAILED.into());
+    let has_failed = saved_failure::record(spec, results, temporary.path(), interrupt)?;
     if !has_failed || failures {
         return Ok(has_failed);
     }
-    let events = temporary.path().join(&options.name).join("latest/events.jsonl");
+    let events = temporary.path().join(&spec.name).join("latest/events.jsonl");
     let events = std::fs::read_to_string(events).unwrap_or_default();
     let is_it = |line: &str| {
         let event: Value = serde_json::from_str(line).unwrap_or_default();

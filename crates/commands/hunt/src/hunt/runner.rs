@@ -13,56 +13,52 @@ use splay_common::failure::{Failure, STATUS_MACHINE};
 use splay_common::pool::write_line;
 use splay_engines::input::scenario::Scenario;
 use splay_engines::input::topology::be_silent_about_topologies;
-use splay_engines::report::options::Options;
 use splay_engines::sim::folders::InstanceFolders;
 use splay_engines::sim::options;
+use splay_engines::spec::RunSpec;
 use splay_model::script::Script;
 use splay_runtime::program::Program;
 
-use super::args::HuntArgs;
 use super::injection::Injector;
 use super::messages::{Injections, RunOutcome, RunRequest};
 use crate::monitor::{Judgement, observe};
 
 /// Serves requests until standard input ends.
-pub fn serve(args: &HuntArgs) -> Result<ExitCode, Failure> {
+pub fn serve(base: &RunSpec) -> Result<ExitCode, Failure> {
     // A hunt that is killed leaves no process behind.
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))
         .map_err(Failure::system("watch the parent process"))?;
     splay_engines::memory_guard::watch(|| std::process::exit(STATUS_MACHINE.into()))?;
     be_silent_about_topologies();
-    let program = Arc::new(Program::load(&args.world.app)?);
+    let program = Arc::new(base.load_program()?);
     // The hunt knows what this process has told it before.
     let mut known = BTreeSet::new();
     for line in io::stdin().lock().lines() {
         let line = line.map_err(Failure::Input)?;
         let request: RunRequest =
             serde_json::from_str(&line).map_err(|error| Failure::Input(io::Error::from(error)))?;
-        let mut outcome = run(args, &program, request)?;
+        let mut outcome = run(base, &program, request)?;
         outcome.seen.retain(|label| known.insert(label.clone()));
         write_line(io::stdout(), &outcome).map_err(Failure::Output)?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn run(args: &HuntArgs, program: &Arc<Program>, request: RunRequest) -> Result<RunOutcome, Failure> {
-    let mut sim = args.simulation();
-    sim.world.set_seed(request.seed);
-    sim.time_limit = request.limit;
-    HuntArgs::resize(&mut sim, request.instances);
-    (sim.judge_after, sim.excuse_deadlines) = (request.judge_after, request.excuse_deadlines);
+fn run(base: &RunSpec, program: &Arc<Program>, request: RunRequest) -> Result<RunOutcome, Failure> {
+    let mut spec = RunSpec { seed: request.seed, time_limit: Some(request.limit), ..base.clone() };
+    let simulated = spec.simulated_mut();
+    (simulated.judge_after, simulated.excuse_deadlines) = (request.judge_after, request.excuse_deadlines);
     if let Some(latency) = &request.latency {
-        sim.world.network = sim.world.network.with_latency(latency);
+        simulated.network = simulated.network.with_latency(latency);
     }
-    let mut options = Options::simulated(&sim)?;
-    let scenario = with_faults(options::scenario(&options)?, &request)?;
-    options.twins = scenario.twins(options.instances)?;
-    options.instances += options.twins.len() as u32;
+    let mut spec = spec.with_nodes(request.instances)?;
+    let scenario = with_faults(options::scenario(&spec)?, &request)?;
+    spec.twins = scenario.twins(spec.instances)?;
+    spec.instances += spec.twins.len() as u32;
     let files = InstanceFolders::temporary("hunt")?;
-    let config =
-        options::configuration(&options, &scenario, program.clone(), options::network(&options)?, &files)?;
+    let config = options::configuration(&spec, &scenario, program.clone(), options::network(&spec)?, &files)?;
     let verdict_after = request.judge_after.filter(|_| request.needs_verdict);
-    let judgement = Judgement { failures: request.failures, check_time: options.check_time, verdict_after };
+    let judgement = Judgement { failures: request.failures, check_time: spec.check_time, verdict_after };
     let rules = scenario.faults().map_or(Vec::new(), |script| script.faults.clone());
     let injector = Rc::new(RefCell::new(Injector::new(request.generator, rules, request.targeted)));
     let hooked = injector.clone();

@@ -7,7 +7,8 @@ use splay_common::failure::{Failure, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_common::pool::{Pool, cores, own_command};
 use splay_common::temporary::TemporaryFolder;
-use splay_engines::report::options::Options;
+use splay_engines::sim::task::to_json;
+use splay_engines::spec::RunSpec;
 use splay_machines::{RemoteEvent, RemotePool};
 
 use super::args::HuntArgs;
@@ -30,15 +31,18 @@ enum Processes {
 }
 
 impl Runners {
-    pub fn start(args: &HuntArgs, options: &Options, interrupt: &Interrupt) -> Result<Runners, Failure> {
-        let (jobs, words) = (args.jobs.map(usize::from), runner_arguments(args, options));
+    pub fn start(args: &HuntArgs, spec: &RunSpec, interrupt: &Interrupt) -> Result<Runners, Failure> {
+        let jobs = args.jobs.map(usize::from);
+        let words: Vec<OsString> =
+            vec!["hunt".into(), spec.app.clone().into(), "--worker".into(), to_json(spec)];
         if let Some(target) = &args.machines.on {
             let mut pool = RemotePool::connect(target, jobs, &|| interrupt.is_requested())?;
             let count = pool.slots().min(LEARNING_DELAY as usize);
             if count < pool.slots() {
                 print_status(&format!("note: a hunt makes at most {count} runs at a time"));
             }
-            (0..count).try_for_each(|runner| pool.start(runner, |_| words.clone(), None))?;
+            (0..count)
+                .try_for_each(|runner| pool.start(runner, |_| words.clone(), &spec.possible_paths(), None))?;
             return Ok(Runners { count, processes: Processes::Remote(pool) });
         }
         let (count, folder) = (jobs.unwrap_or_else(cores), TemporaryFolder::create("hunt")?);
@@ -67,12 +71,4 @@ impl Runners {
             Processes::Remote(pool) => pool.next_event(),
         }
     }
-}
-
-/// They name the program by its path: another machine has the shipped applications elsewhere, and the path is a part of the run.
-fn runner_arguments(args: &HuntArgs, options: &Options) -> Vec<OsString> {
-    let mut words = vec!["hunt".into(), options.app.clone().into(), "--worker".into()];
-    words.extend(args.failures.then(|| "--failures".into()));
-    words.extend(options.command_line[3..].iter().map(OsString::from));
-    words
 }

@@ -2,13 +2,14 @@
 
 use std::str::FromStr;
 
-use super::keys::{KEYS, Key, OBSOLETE};
-use super::{Near, PlaceOrder, Submission};
 use splay_model::ListType;
 use splay_model::groups::Group;
 use splay_model::quantity::{duration, positive_duration, size, size_limit};
 use splay_model::script::is_script_text;
 use splay_model::topology::Generator;
+
+use super::keys::{KEYS, Key, OBSOLETE};
+use super::{Near, PlaceOrder, Submission};
 
 /// A value in a file or on the command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,6 +87,11 @@ impl Draft {
     /// Makes an empty draft of a user with this time and time zone.
     pub fn at(now: jiff::Zoned) -> Draft {
         Draft { now: Some(now), ..Draft::default() }
+    }
+
+    /// Replaces the defaults, before any key is set.
+    pub fn with_defaults(self, submission: Submission) -> Draft {
+        Draft { submission, ..self }
     }
 
     /// Sets a key from a file or from the command line.

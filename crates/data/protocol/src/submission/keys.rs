@@ -92,7 +92,7 @@ pub const KEYS: &[Key] = &[
         "",
         "Give the instances a shared key-value store, available through `etcd.new()` and job.etcd",
     ),
-    one(RUN, "max_time", "max-time", "TIME", "Kill the job once it has run this long [default: 10000s]"),
+    one(RUN, "max_time", "for", "TIME", "Stop the job once it has run this long [default: 10000s]"),
     one(
         RUN,
         "keep_broken",
@@ -103,7 +103,7 @@ pub const KEYS: &[Key] = &[
     one(
         RUN,
         "grace_time",
-        "grace-time",
+        "grace",
         "TIME",
         "Set how long job.on_stop may run when the job is killed [default: 5s]",
     ),
@@ -302,7 +302,7 @@ pub const KEYS: &[Key] = &[
         one(
             LIMITS,
             "max_memory_bytes",
-            "max-memory",
+            "memory",
             "SIZE",
             "Limit each instance's Lua memory [default: 20MiB]",
         ),

@@ -187,14 +187,20 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `path(name, mode) -> path` of the file that `io.open` opens, or nil and an error.
+    /// `path(name, mode, reports_reads) -> path` of the file that `io.open` opens, or nil and an error. With `reports_reads`, the
+    /// caller will call again if the program really reads the file.
     fn path(cx, stack) {
         let (name, mode) = (&*path_at(stack, 1)?, stack.check_bytes(2)?);
         let access = Access::of_mode(&mode);
         if access == Access::Truncate || cx.killed.get() {
             begin_change(cx, FileChange::Create, name)?;
         }
-        Ok(match simulated(cx)?.path(name, access) {
+        let disk = simulated(cx)?;
+        let path = match &disk.own_folder {
+            Some(folder) if access == Access::Read && stack.truth(3) => Ok(folder.probe(name)),
+            _ => disk.path(name, access),
+        };
+        Ok(match path {
             Ok(path) => {
                 stack.push_bytes(path.as_os_str().as_bytes());
                 Return::Values(1)

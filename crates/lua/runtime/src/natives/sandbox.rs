@@ -48,7 +48,6 @@ const PERMITTED_NATIVE_MODULES: &[&str] = &["splay.data_bits_core", "splay.misc_
 
 /// Functions that a sandboxed program lacks: the name in Lua's message, and the full name.
 const DENIED_FUNCTIONS: &[(&str, &str)] = &[
-    ("load", "load"),
     ("loadfile", "loadfile"),
     ("dofile", "dofile"),
     ("newproxy", "newproxy"),
@@ -124,13 +123,30 @@ pub(crate) fn denied_by(message: &str) -> Option<&'static str> {
     (kind == if is_global { "global" } else { "field" }).then_some(full)
 }
 
+fn is_module_name(name: &str) -> bool {
+    name.split('.').all(|word| {
+        !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
+    })
+}
+
+/// Says how to give the sandbox a module that `require` finds outside it. Empty if there is no way.
+fn remedy(name: &str) -> String {
+    let dotted = name.replace('/', ".");
+    let is_internal =
+        is_library(name.as_bytes()) || matches!(name.split('.').next(), Some("ffi" | "jit" | "splay"));
+    if is_internal || !is_module_name(&dotted) {
+        String::new()
+    } else if dotted != name {
+        format!("; write its name with dots: {dotted}")
+    } else {
+        format!("; if it's a Lua library, copy {}.lua to the program's folder", name.replace('.', "/"))
+    }
+}
+
 /// File of one of the program's own modules: `a.b` is `a/b.lua` or `a/b/init.lua` in its folder. Names are
 /// words with dots between, so none leads out of the folder.
 fn own_file(directory: &Path, name: &str) -> Option<PathBuf> {
-    let is_word = |word: &str| {
-        !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte))
-    };
-    if !name.split('.').all(is_word) {
+    if !is_module_name(name) {
         return None;
     }
     let base = PathBuf::from(name.replace('.', "/"));
@@ -187,12 +203,13 @@ native! {
     fn permits(cx, stack) {
         let name = stack.check_bytes(1)?;
         let name = std::str::from_utf8(&name).unwrap_or_default();
-        let embedded = is_library(name.as_bytes()) && is_offered(name, true);
+        let embedded = is_library(name.as_bytes()) && is_offered(name, true) && !crate::vm::is_replaced(cx, name.as_bytes());
         stack.push_bool(embedded || PERMITTED_NATIVE_MODULES.contains(&name));
         Ok(Return::Values(1))
     }
 
-    /// `refuse(name) -> name` of a similar library; nil if there is none. It raises Lua's error instead if the program tests for an
+    /// `refuse(name) -> name` of a similar library; or nil and a remedy.
+    /// It raises Lua's error instead if the program tests for an
     /// optional module: `pcall` has called `require`, or the function that calls `require`.
     fn refuse(cx, stack) {
         note_file(cx, FileNote::MissingModule, &stack.check_bytes(1)?)?;
@@ -201,7 +218,11 @@ native! {
             return Err(NativeError::OnStack);
         }
         let meant = stack.text(1).and_then(|name| suggest_library(&name));
-        let Some(meant) = meant.filter(|name| is_offered(name, true)) else { return Ok(Return::Values(0)) };
+        let Some(meant) = meant.filter(|name| is_offered(name, true)) else {
+            stack.push_nil();
+            stack.push_str(&remedy(&stack.text(1).unwrap_or_default()));
+            return Ok(Return::Values(2));
+        };
         stack.push_str(&meant);
         Ok(Return::Values(1))
     }

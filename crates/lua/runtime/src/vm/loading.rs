@@ -2,5 +2,6 @@
 
 pub(super) mod compiler;
 pub(super) mod libraries;
+pub(super) mod own_modules;
 pub(super) mod package;
 pub mod registry;

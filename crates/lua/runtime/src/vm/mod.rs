@@ -29,6 +29,8 @@ pub use loading::libraries::{BYTECODE, NativeModule, compile, suggest_library};
 pub(crate) use loading::libraries::{
     is_library, is_offered, load_file, load_source, push_library, search_embedded,
 };
+pub use loading::own_modules::can_be_replaced;
+pub(crate) use loading::own_modules::is_replaced;
 pub(crate) use loading::package::{known_module, push_package, search_shipped};
 pub(crate) use partial_job::PARTIAL_JOB;
 pub use raw::addresses::{NESTED_ZONE_BYTES, Zones, nested_zones};

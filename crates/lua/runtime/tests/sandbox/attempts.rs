@@ -21,9 +21,11 @@ pub const ATTEMPTS: &[(&str, &str)] = &[
     (
         "loading code",
         r##"
-        check(load == nil, "load") check(loadfile == nil, "loadfile") check(dofile == nil, "dofile")
+        check(select(2, load("\27LJ", "x", "bt")):find "sandbox", "bytecode in load")
+        check(load("return loadfile or dofile or os.execute")() == nil, "env of load")
+        check(loadfile == nil, "loadfile") check(dofile == nil, "dofile")
         check(loadstring("return 1 + 1")() == 2, "loadstring is kept")
-        check(loadstring("return load or loadfile or dofile")() == nil, "env of loadstring")
+        check(loadstring("return loadfile or dofile")() == nil, "env of loadstring")
         print("contained")
     "##,
     ),
@@ -58,7 +60,7 @@ pub const ATTEMPTS: &[(&str, &str)] = &[
     (
         "parts of libraries",
         r##"
-        refused("splay.prelude", "splay.sandbox", "splay.rpc_common", "splay.lazy", "splay.utils", "splay.socket_more",
+        refused("splay.prelude", "splay.sandbox", "splay.rpc_common", "splay.lazy", "splay.socket_more",
           "splay.compat51", "splay.wrapped", "splay.misc_more")
         print("contained")
     "##,
@@ -67,7 +69,7 @@ pub const ATTEMPTS: &[(&str, &str)] = &[
         "the namespace splay",
         r##"
         require "splay.base"
-        for _, name in ipairs { "base_core", "socket_core", "sandbox", "utils", "lazy", "../secret" } do
+        for _, name in ipairs { "base_core", "socket_core", "sandbox", "lazy", "../secret" } do
           check(splay[name] == nil, name)
         end
         check(splay.rpc == require "splay.rpc")
@@ -294,7 +296,7 @@ pub const ATTEMPTS: &[(&str, &str)] = &[
         local file, s = io.open("x", "w"), socket.tcp()
         local bad = { popen = true, execute = true, loadlib = true, getregistry = true, getinfo = true,
           loaders = true, searchers = true, cpath = true, restrict = true, request = true,
-          sethook = true, upvalueid = true, newproxy = true, load = true, loadfile = true, dofile = true }
+          sethook = true, upvalueid = true, newproxy = true, loadfile = true, dofile = true }
         local seen = {}
         local function visit(value, path)
           local kind = type(value)

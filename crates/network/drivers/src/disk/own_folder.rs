@@ -2,8 +2,10 @@
 //! the current folder, but never changes them.
 
 use std::cell::RefCell;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
 use crate::mirror;
@@ -51,12 +53,29 @@ pub struct OwnFolder {
 pub struct FileUse {
     /// Name that the program gave.
     pub name: PathBuf,
-    /// It has read the file, or tried to.
+    /// It has read the file, or may have meant to.
     pub reads: bool,
+    /// It has opened the file for reading, which may only be a test for whether the file exists.
+    pub probes: bool,
     /// It has written the file.
     pub writes: bool,
     /// It has only appended, after this many bytes from the current folder.
     pub appends_after: Option<u64>,
+}
+
+/// See [`OwnFolder::adapt_command`].
+pub struct AdaptedCommand {
+    pub text: Vec<u8>,
+    /// A written file that the command doesn't name. Through a wildcard or a script, it would find the version from before the run.
+    pub stale: Option<PathBuf>,
+}
+
+impl FileUse {
+    /// Whether the file is a result, and not state that a later run would inherit. A program that only appends may first test
+    /// whether the file exists, to decide on a header.
+    pub fn is_output(&self) -> bool {
+        self.writes && !self.reads && (!self.probes || self.appends_after.is_some())
+    }
 }
 
 impl OwnFolder {
@@ -109,7 +128,7 @@ impl OwnFolder {
     /// Whether a name leads to a file of the current folder that is not empty.
     pub fn inherits(&self, name: &Path) -> bool {
         self.own_path(name).is_some_and(|own| self.sees_shared(&own))
-            && std::fs::metadata(name).is_ok_and(|metadata| metadata.len() > 0)
+            && mirror::locate(name).metadata().is_ok_and(|metadata| metadata.len() > 0)
     }
 
     fn sees_shared(&self, own: &Path) -> bool {
@@ -134,14 +153,19 @@ impl OwnFolder {
             opened_files::note(name, Use::Update);
         }
         // Devices and pipes are not copied.
-        if sees_shared && std::fs::metadata(name).is_ok_and(|metadata| !metadata.is_file()) {
+        if sees_shared && mirror::locate(name).metadata().is_ok_and(|metadata| !metadata.is_file()) {
             return Ok(name.to_owned());
         }
         let parent = name.parent().filter(|parent| !parent.as_os_str().is_empty());
-        if let (Some(folder), true) = (own.parent(), parent.is_none_or(Path::is_dir)) {
+        if let (Some(folder), true) =
+            (own.parent(), parent.is_none_or(|parent| mirror::locate(parent).is_dir()))
+        {
+            if let Some(parent) = parent {
+                opened_files::note_output_folder(parent);
+            }
             std::fs::create_dir_all(folder)?;
         }
-        let is_copied = sees_shared && access != Access::Truncate && name.exists();
+        let is_copied = sees_shared && access != Access::Truncate && mirror::locate(name).exists();
         let copied_bytes = if is_copied { std::fs::copy(name, &own)? } else { 0 };
         file_use.appends_after = match access {
             Access::Append if sees_shared => Some(copied_bytes),
@@ -151,10 +175,69 @@ impl OwnFolder {
         Ok(own)
     }
 
+    /// As [`OwnFolder::path`], for a file that the program opens for reading but hasn't read yet.
+    pub fn probe(&self, name: &Path) -> PathBuf {
+        let visible = self.visible_path(name);
+        if let Some(own) = self.own_path(name) {
+            let mut uses = self.uses.borrow_mut();
+            let file_use = uses.entry(own).or_default();
+            file_use.probes = true;
+            // Nothing shows whether the program would have read a missing file. Only a table is taken to be a result.
+            let is_table = name.extension().is_some_and(|extension| extension == "csv" || extension == "tsv");
+            file_use.reads |= !is_table && !mirror::locate(&visible).exists();
+        }
+        visible
+    }
+
+    /// The instance's own copy of a folder that native code writes to. It starts with the files that the current folder has there.
+    pub fn private_folder(&self, name: &Path) -> io::Result<PathBuf> {
+        let Some(own) = self.own_path(name) else { return Ok(name.to_owned()) };
+        if self.sees_shared(&own) && name.exists() {
+            std::fs::create_dir_all(&own)?;
+            for entry in std::fs::read_dir(name)? {
+                let entry = entry?;
+                if entry.path().is_file() {
+                    std::fs::copy(entry.path(), own.join(entry.file_name()))?;
+                }
+            }
+        }
+        Ok(own)
+    }
+
+    /// Makes a shell command find the instance's own version of each file that it names. The command reaches this folder through a
+    /// descriptor, so that its output doesn't depend on where the results are. `None`: the instance has written no file.
+    pub fn adapt_command(&self, command: &[u8]) -> Option<AdaptedCommand> {
+        let (folder, current) = (self.folder.canonicalize().ok()?, std::env::current_dir().ok()?);
+        let mut text = format!("exec 9<'{}'; ", folder.to_string_lossy().replace('\'', r"'\''")).into_bytes();
+        let start_of = |word: &Path| word.as_os_str().as_bytes().as_ptr().addr() - command.as_ptr().addr();
+        let mut words: Vec<&Path> = opened_files::words_of(command).collect();
+        words.sort_by_key(|word| (start_of(word), Reverse(word.as_os_str().len())));
+        let (mut copied, mut named) = (0, Vec::new());
+        for word in words {
+            let own = self.own_path(word.strip_prefix(&current).unwrap_or(word));
+            if let Some(own) = own.filter(|own| own.is_file())
+                && start_of(word) >= copied
+            {
+                text.extend(&command[copied..start_of(word)]);
+                text.extend(
+                    Path::new("/dev/fd/9").join(own.strip_prefix(&self.folder).ok()?).as_os_str().as_bytes(),
+                );
+                copied = start_of(word) + word.as_os_str().len();
+                named.push(own);
+            }
+        }
+        text.extend(&command[copied..]);
+        let uses = self.uses.borrow();
+        let stale = uses
+            .iter()
+            .find(|(own, file_use)| file_use.writes && !named.contains(own) && file_use.name.is_file());
+        Some(AdaptedCommand { text, stale: stale.map(|(_, file_use)| file_use.name.clone()) })
+    }
+
     /// Removes a file. Returns its path.
     pub fn remove(&self, name: &Path) -> io::Result<PathBuf> {
         let Some(own) = self.own_path(name) else { return remove(name).map(|()| name.to_owned()) };
-        let sees_shared = !self.hidden.borrow().contains(&own) && name.exists();
+        let sees_shared = !self.hidden.borrow().contains(&own) && mirror::locate(name).exists();
         match remove(&own) {
             Err(error) if error.kind() == io::ErrorKind::NotFound && sees_shared => {}
             result => result?,
@@ -171,7 +254,7 @@ impl OwnFolder {
         // Creates the folder of the new name.
         let new = self.path(to, Access::Truncate)?;
         std::fs::rename(&old, &new)?;
-        if self.own_path(from).is_some() && from.exists() {
+        if self.own_path(from).is_some() && mirror::locate(from).exists() {
             self.hidden.borrow_mut().insert(old.clone());
         }
         Ok((old, new))

@@ -11,9 +11,9 @@ use splay_drivers::lua_files;
 use splay_engines::input::churn::ExpandedChurn;
 use splay_engines::input::run_args::{OutputArgs, ResultsArgs};
 use splay_engines::report::draw::draw;
-use splay_engines::report::options::Options;
 use splay_engines::report::run_folder::RunFolder;
 use splay_engines::run::place_instances;
+use splay_engines::spec::RunSpec;
 use splay_import::churn::expand_schedule;
 use splay_protocol::api::{Job, JobState, Kill, LogLine, Submit, Submitted};
 use splay_protocol::job_reports::{JobReport, ReportKind};
@@ -40,7 +40,7 @@ const TICK_INTERVAL: Duration = Duration::from_millis(100);
 /// A job to run, and where its results go.
 pub struct JobRun<'a> {
     pub submit: &'a Submit,
-    pub options: &'a Options,
+    pub spec: &'a RunSpec,
     pub churn: Option<&'a ExpandedChurn>,
     pub results: &'a ResultsArgs,
     pub output: &'a OutputArgs,
@@ -52,19 +52,19 @@ pub struct JobRun<'a> {
 impl JobRun<'_> {
     /// Returns the exit status. `testbed` is the testbed's processes, if this command has to keep them running.
     pub fn execute(&self, client: Client, testbed: Option<&mut Testbed>) -> Result<u8, Failure> {
-        let options = self.options;
+        let spec = self.spec;
         let churn = self.submit.submission.churn.as_deref();
         let schedule =
-            churn.map(|text| expand_schedule(text, options.seed)).transpose().map_err(Failure::Usage)?;
+            churn.map(|text| expand_schedule(text, spec.seed)).transpose().map_err(Failure::Usage)?;
         lua_files::await_other_machines();
-        let mut folder = RunFolder::create(self.results, options, self.churn)?;
-        if let Some(name) = &options.topology {
-            place_instances(name, options, &mut folder)?;
+        let mut folder = RunFolder::create(self.results, spec, self.churn)?;
+        if let Some(name) = &spec.topology {
+            place_instances(name, spec, &mut folder)?;
         }
-        let sink = folder.sink(self.results, self.output, options)?;
+        let sink = folder.sink(self.results, self.output, spec)?;
         let Submitted { id, .. } = client.send("POST", "/jobs", self.submit)?;
         if testbed.is_none() && !self.output.quiet {
-            print_status(&format!("job {id} submitted (seed {})", options.seed));
+            print_status(&format!("job {id} submitted (seed {})", spec.seed));
         }
         let mut job = FollowedJob {
             run: self,
@@ -75,10 +75,10 @@ impl JobRun<'_> {
             conditions: Conditions::default(),
             files: FileUses::default(),
         };
-        let mut translator = Translator::new(job.await_start()?, options.instances, schedule);
+        let mut translator = Translator::new(job.await_start()?, spec.instances, schedule);
         job.follow(&mut translator, testbed)?;
         let status = job.finish(translator.outcome, &folder.results)?;
-        let drawn = draw(folder.results.folder(), &options.plot);
+        let drawn = draw(folder.results.folder(), &spec.plot);
         Ok(if status == 0 { drawn } else { status })
     }
 }
@@ -231,7 +231,7 @@ impl FollowedJob<'_> {
     /// Reports the ways in which the machines have made the run differ from its plan.
     fn add_conditions(&self, job: &Job, outcome: &mut JobOutcome, folder: &Results) -> Result<(), Failure> {
         (outcome.clocks, outcome.outages) = (self.conditions.clocks(job), self.conditions.outages());
-        outcome.disturbances.extend(self.files.unsent(&self.run.options.app, self.run.submit));
+        outcome.disturbances.extend(self.files.unsent(&self.run.spec.app, self.run.submit));
         outcome.disturbances.extend(self.conditions.disturbances());
         for text in self.conditions.warnings().into_iter().chain(self.files.left_behind()) {
             warn(&text);
@@ -269,7 +269,7 @@ impl FollowedJob<'_> {
                 .flaws
                 .push(format!("the job's history lacks the end of {}", instances(unfinished as u32)));
         }
-        let failure = match results::fetch(&self.client, &job, self.run.options, folder) {
+        let failure = match results::fetch(&self.client, &job, self.run.spec, folder) {
             Ok(flaws) => {
                 outcome.flaws.extend(flaws);
                 None

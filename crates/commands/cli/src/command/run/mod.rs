@@ -54,9 +54,9 @@ pub fn execute(mut command: RunCommand) -> Result<ExitCode, Failure> {
 
 fn execute_on(target: &Target, command: &RunCommand) -> Result<ExitCode, Failure> {
     let args = &command.run;
-    let (scenario, options, submit) = job::prepare(target, command)?;
+    let (scenario, spec, submit) = job::prepare(target, command)?;
     if command.detach.is_wanted() {
-        if options.time_limit.is_none() {
+        if spec.time_limit.is_none() {
             note("without --for, the run goes on until its instances exit, or until `splay follow --stop`");
         }
         let (network, runs) = (&command.network, &args.results.runs);
@@ -69,9 +69,9 @@ fn execute_on(target: &Target, command: &RunCommand) -> Result<ExitCode, Failure
         });
     }
     let interrupt = Interrupt::listen_with_hangup(|| {})?;
-    let plan = TestbedPlan::temporary(target, &command.network, Seats::ForJob(options.instances))?;
+    let plan = TestbedPlan::temporary(target, &command.network, Seats::ForJob(spec.instances))?;
     let mut testbed = Testbed::start(plan, || interrupt.is_requested(), |_| {})?;
-    if let Some(left) = testbed.time_left().filter(|left| options.time_limit > Some(*left)) {
+    if let Some(left) = testbed.time_left().filter(|left| spec.time_limit > Some(*left)) {
         warn(&format!(
             "--for doesn't fit into the allocation, so the run will stop after about {} s; raise Slurm's --time",
             left.as_secs()
@@ -79,7 +79,7 @@ fn execute_on(target: &Target, command: &RunCommand) -> Result<ExitCode, Failure
     }
     let run = JobRun {
         submit: &submit,
-        options: &options,
+        spec: &spec,
         churn: scenario.churn.as_ref(),
         results: &args.results,
         output: &args.output,

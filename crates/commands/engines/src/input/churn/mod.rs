@@ -94,9 +94,10 @@ pub fn load(path: &Path, settings: &SettingsArgs) -> Result<ExpandedChurn, Failu
 
 /// The name for messages and the text of a script, which the user has given as a file or as text.
 pub fn read_script(value: &Path) -> Result<(&Path, String), Failure> {
-    match value.to_str().filter(|text| is_script_text(text) && !value.exists()) {
+    let exists = splay_drivers::mirror::locate(value).exists();
+    match value.to_str().filter(|text| is_script_text(text) && !exists) {
         Some(text) => Ok((Path::new("script"), format!("{text}\n"))),
-        None if !value.exists() && value.extension().is_none() && value.to_string_lossy().contains(' ') => {
+        None if !exists && value.extension().is_none() && value.to_string_lossy().contains(' ') => {
             let hint =
                 "there is no such file, and an inline rule starts with a time, as in 'at 5s crash node 1'";
             Err(Failure::Read { path: value.to_owned(), source: std::io::Error::other(hint) })

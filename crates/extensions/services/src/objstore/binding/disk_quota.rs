@@ -92,7 +92,13 @@ impl StoreFolder {
             InstanceMode::Sandboxed(sandbox) => {
                 DiskUsage::open_folder(cx, sandbox, "objstore", name).map(StoreFolder::Sandboxed)
             }
-            _ => Ok(StoreFolder::Named(PathBuf::from(name))),
+            _ => match cx.disk().as_ref().and_then(|disk| disk.own_folder.as_ref()) {
+                Some(own) => own
+                    .private_folder(name.as_ref())
+                    .map(StoreFolder::Named)
+                    .map_err(|error| format!("{name}: {error}")),
+                None => Ok(StoreFolder::Named(PathBuf::from(name))),
+            },
         }
     }
 

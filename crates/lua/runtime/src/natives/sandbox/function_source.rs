@@ -10,6 +10,9 @@ use crate::vm::{Ctx, LuaType, NativeError, Return, Stack, load_source};
 /// Lua's message for native functions.
 const NATIVE: &str = "unable to dump given function";
 
+/// No dump of Lua 5.1 is shorter than its header. Libraries such as MessagePack read that many bytes without checking.
+const HEADER_BYTES: usize = 12;
+
 /// Returns the source text of a chunk of the program; `None` for a chunk of a library.
 fn chunk_text(cx: &Ctx, chunk: &[u8]) -> Option<Vec<u8>> {
     let Some(file) = chunk.strip_prefix(b"@") else {
@@ -54,7 +57,8 @@ native! {
         if stack.kind(1) != LuaType::Function {
             return Err(stack.wrong_type(1, "function"));
         }
-        let source = source_of(cx, stack).map_err(NativeError::Message)?;
+        let mut source = source_of(cx, stack).map_err(NativeError::Message)?;
+        source.resize(source.len().max(HEADER_BYTES), b' ');
         stack.push_bytes(&source);
         Ok(Return::Values(1))
     }

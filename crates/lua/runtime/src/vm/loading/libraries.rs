@@ -10,10 +10,11 @@ use mlua::ffi;
 use splay_drivers::lua_files;
 use splay_model::similarity::most_similar;
 
+use super::own_modules::{BUILTIN_PREFIX, ask_for_builtin, is_replaced};
 use crate::BUILTINS;
 use crate::host::InstanceMode;
 use crate::native;
-use crate::registry::{native_modules, part, sources};
+use crate::registry::{earlier_libraries, native_modules, part, sources};
 use crate::vm::ctx::Ctx;
 use crate::vm::raw::native::{NativeError, Return};
 use crate::vm::raw::stack::{LuaType, Stack};
@@ -37,9 +38,8 @@ static COMPILED: OnceLock<Vec<OnceLock<Vec<u8>>>> = OnceLock::new();
 /// affect them, and a sandboxed program cannot reach their function.
 const LIBRARY_PREFIX: &[u8] = b"local require=...;";
 
-/// Libraries that a sandboxed program may not require, because the sandbox has set them up, or because they are for runs
-/// by hand.
-const OUTSIDE_SANDBOX: &[&str] = &["splay.restricted_io", "splay.utils"];
+/// Libraries that a sandboxed program may not require, because the sandbox has set them up.
+const OUTSIDE_SANDBOX: &[&str] = &["splay.restricted_io"];
 
 /// Compiles Lua source to LuaJIT bytecode with line information, on a state that is used for nothing else. The error is
 /// LuaJIT's `file:line: message`.
@@ -122,6 +122,8 @@ pub(crate) fn push_library(stack: Stack, name: &[u8]) -> Result<bool, String> {
     let bytecode = match compiled[index].get() {
         Some(bytecode) => bytecode,
         None => {
+            let source =
+                earlier_libraries().and_then(|(_, texts)| texts.get(name)).map_or(source, Vec::as_slice);
             // On a state of its own: the first instance must get the same heap as the others.
             let bytecode = crate::vm::instance::compile_in_new_state(
                 &chunk.to_string(),
@@ -199,6 +201,10 @@ pub(in crate::vm) fn push_require(stack: Stack) {
 /// Stores the global `require` for the libraries.
 pub(in crate::vm) fn store_require(cx: &Ctx, stack: Stack) {
     stack.global(c"require");
+    // Earlier releases let no program replace a library, and one more object would move everything in their heaps.
+    if earlier_libraries().is_none() {
+        stack.push_closure(require_builtin, 1);
+    }
     cx.rare().require.set(stack.store());
 }
 
@@ -283,8 +289,19 @@ native! {
         Ok(Return::Values(1))
     }
 
+    /// `require(name)` of the libraries in a separate state. The upvalue is Lua's own `require`.
+    fn require_builtin(cx, stack) {
+        stack.set_top(1);
+        ask_for_builtin(cx, stack);
+        stack.push_value(ffi::lua_upvalueindex(1));
+        stack.insert(1);
+        stack.call(1, 1);
+        Ok(Return::Values(1))
+    }
+
     /// `require(name)` of the libraries in a shared state. Modules that programs do not see are the same for all instances.
     fn require_library(cx, stack) {
+        ask_for_builtin(cx, stack);
         let name = stack.check_bytes(1)?;
         stack.set_top(1);
         if push_common_module(cx, stack, &name) {
@@ -342,7 +359,10 @@ native! {
             stack.push_closure(open_native, 1);
             return Ok(Return::Values(1));
         }
-        match push_library(stack, &name) {
+        if is_replaced(cx, &name) {
+            return Ok(Return::Values(0));
+        }
+        match push_library(stack, name.strip_prefix(BUILTIN_PREFIX).unwrap_or(&name)) {
             Ok(true) => {
                 stack.push_closure(open_library, 1);
                 Ok(Return::Values(1))

@@ -9,6 +9,7 @@ use rustc_hash::FxHashMap;
 use splay_drivers::lua_files;
 
 use super::libraries::{load_file, load_module, search_embedded, store_require};
+use super::own_modules::ReplacedLibraries;
 use crate::vm::ctx::Ctx;
 use crate::vm::raw::native::Return;
 use crate::vm::raw::stack::Stack;
@@ -25,7 +26,10 @@ enum Found {
 /// The modules that an instance has found with an unchanged table `package`, by name. The other instances of its shared state
 /// then need neither that table nor a search.
 #[derive(Default)]
-pub(in crate::vm) struct KnownModules(RefCell<FxHashMap<String, Found>>);
+pub(in crate::vm) struct KnownModules {
+    found: RefCell<FxHashMap<String, Found>>,
+    pub(super) replaced: ReplacedLibraries,
+}
 
 impl Found {
     fn load(&self, stack: Stack, name: &str) -> Result<(), String> {
@@ -38,7 +42,7 @@ impl Found {
     /// Loads the module for a searcher, whose second argument is true if the program has never seen `package`.
     fn load_and_note(self, cx: &Ctx, stack: Stack, name: &str) -> Result<(), String> {
         if stack.truth(2) {
-            cx.setup.modules.0.borrow_mut().insert(name.to_owned(), self.clone());
+            cx.setup.modules.found.borrow_mut().insert(name.to_owned(), self.clone());
         }
         self.load(stack, name)
     }
@@ -48,7 +52,7 @@ native! {
     /// `known_module(name) -> chunk`: see [`KnownModules`]. Errors are left to the search.
     pub(crate) fn known_module(cx, stack) {
         let name = stack.text(1).unwrap_or_default();
-        let known = cx.setup.modules.0.borrow().get(&name).cloned();
+        let known = cx.setup.modules.found.borrow().get(&name).cloned();
         Ok(Return::Values(known.is_some_and(|found| found.load(stack, &name).is_ok()).into()))
     }
 

@@ -1,6 +1,7 @@
 //! All libraries that programs can require: those of the runtime, and those that the host program adds when it
 //! starts, such as services. [`crate::vm`] loads them.
 
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use crate::BUILTINS;
@@ -176,6 +177,21 @@ pub fn annotations(name: &str) -> &'static str {
     str::from_utf8(text).expect("annotations are UTF-8")
 }
 
+/// A release, and the text of its libraries by name.
+pub type EarlierLibraries = (&'static str, BTreeMap<String, Vec<u8>>);
+
+static EARLIER_LIBRARIES: OnceLock<EarlierLibraries> = OnceLock::new();
+
+/// Makes this process repeat a run with the libraries of an earlier release. Call it before any instance starts.
+pub fn use_earlier_libraries(libraries: EarlierLibraries) {
+    EARLIER_LIBRARIES.get_or_init(|| libraries);
+}
+
+/// See [`use_earlier_libraries`].
+pub fn earlier_libraries() -> Option<&'static EarlierLibraries> {
+    EARLIER_LIBRARIES.get()
+}
+
 /// The files of apps/, by their paths in that folder.
 pub fn bundled_files() -> &'static [Source] {
     SPLAY_LUALIB_APPLICATIONS
@@ -185,7 +201,12 @@ pub fn bundled_files() -> &'static [Source] {
 /// programs, which would never return.
 pub fn bundled_module(name: &str) -> Option<&'static [u8]> {
     let path = format!("{}.lua", name.replace('.', "/"));
-    bundled_file(&path).filter(|source| path.contains('/') || defines_layer(source, name))
+    bundled_file(&path).filter(|source| is_bundled_module(&path, source))
+}
+
+/// Whether a Lua file of apps/ is a [module](bundled_module).
+pub fn is_bundled_module(path: &str, source: &[u8]) -> bool {
+    path.contains('/') || defines_layer(source, path.trim_end_matches(".lua"))
 }
 
 /// The content of a file, by its path in apps/.

@@ -1,0 +1,80 @@
+use super::{says, splay};
+use crate::support::Workspace;
+
+const ENGINES: [&str; 5] = ["sim", "sim --lua-states shared", "sim --sandbox", "run", "run --sandbox"];
+
+#[test]
+fn the_program_gets_its_own_module_and_the_libraries_keep_theirs() {
+    for order in [
+        "own, library = require 'cjson', require 'json'.encode {1}",
+        "library, own = require 'json'.encode {1}, require 'cjson'",
+    ] {
+        let workspace = Workspace::with(&format!(
+            "local {order}\nprint(own.mine .. library .. require 'json'.encode {{2}})"
+        ));
+        workspace.write("cjson.lua", "return { mine = 'mine' }");
+        for engine in ENGINES {
+            assert_eq!(
+                splay(&workspace, &format!("{engine} app.lua -n 2")).ended(0).lines(),
+                ["mine[1][2]"; 2],
+                "{engine}"
+            );
+        }
+        says(splay(&workspace, "check app.lua"), 0, "nothing found");
+    }
+}
+
+#[test]
+fn a_program_can_have_the_name_of_a_library_that_it_uses() {
+    let workspace = Workspace::new();
+    workspace.write("base64.lua", "print(require 'base64'.encode 'abc')");
+    for engine in ENGINES {
+        says(splay(&workspace, &format!("{engine} base64.lua")), 0, "YWJj");
+    }
+}
+
+#[test]
+fn a_copy_of_luasocket_is_ignored_with_a_note() {
+    let workspace = Workspace::with("print(require 'socket'.gettime())");
+    workspace.write("socket.lua", "error 'loaded'");
+    says(splay(&workspace, "sim app.lua"), 0, "socket.lua is ignored");
+}
+
+#[test]
+fn the_sandbox_loads_text_as_luajit_does() {
+    let workspace = Workspace::with(
+        "x = 'global'
+         local function reader(...) local parts = { ... } return function() return table.remove(parts, 1) end end
+         for _, text in ipairs { 'return x', 'return +', 'error(x)', '' } do
+           for _, mode in ipairs { 't', 'b', 'bt', false } do
+             for _, environment in ipairs { false, { x = 'own', error = error } } do
+               for _, source in ipairs { text, reader(text:sub(1, 3), text:sub(4)) } do
+                 local chunk, reason = load(source, '=text', mode or nil, environment or nil)
+                 print(reason, pcall(chunk))
+               end
+             end
+           end
+         end
+         require 'splay.utils'.print_r { header = #string.dump(load '') >= 12 }",
+    );
+    let [plain, sandboxed] =
+        ["sim app.lua", "sim app.lua --sandbox"].map(|line| splay(&workspace, line).ended(0).out);
+    assert_eq!(sandboxed, plain);
+    assert_eq!(plain.lines().count(), 65);
+    workspace.write("app.lua", r"print(load('\27LJ', 'x', 'bt')) require 'pl.pretty'");
+    says(splay(&workspace, "sim app.lua --sandbox"), 0, "bytecode cannot be loaded");
+    says(splay(&workspace, "sim app.lua --sandbox"), 0, "copy pl/pretty.lua to the program's folder");
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_job_takes_the_same_modules_and_flags_as_a_run() {
+    let workspace = Workspace::with(
+        "require 'splay.base'\nprint(require 'json')\nevents.run(function() events.sleep(60) end)",
+    );
+    workspace.write("json.lua", "return load 'return 6 * 707'()");
+    let script = "splay submit app.lua -n 1 --wait --for 1s --memory 10MB --grace 0s
+                  splay submit app.lua -n 1 --wait --max-time 1s --max-memory 10MB --grace-time 0s || echo status $?";
+    let out = crate::support::testbed::inside(&workspace, 1, script).ended(0).out;
+    assert!(out.contains(" 4242") && out.contains("status 10"), "{out}");
+}
