@@ -166,6 +166,7 @@ def look_inside_run(page: Page) -> None:
     splay("sim", "raft", "-n", "5", *latency, "--for", "9s", "--no-progress", "--record", "raft.rec", "--", "requests=3")
     with page_server("raft.rec") as server:
         assert server.stderr
+        assert "saved in the recording" in server.stderr.readline()
         address = re.search(r"http://\S+", server.stderr.readline())
         assert address
         page.goto(address[0] + "#t=5.000000")
