@@ -28,8 +28,10 @@ fn a_copy_loads_no_bundled_file() {
         splay(&workspace, &format!("sim {name}.lua -n 6 --for 20s --runs tried"));
         assert_eq!(borrowed_files(&workspace), [""; 0], "{name}");
         for (figure, _) in application.figures() {
+            let has_quick = workspace.read(&format!("{figure}.toml")).contains("\n[quick");
+            let variant = if has_quick { " --quick" } else { "" };
             let plan =
-                splay(&workspace, &format!("experiment run {figure}.toml --quick --dry-run")).ended(0).out;
+                splay(&workspace, &format!("experiment run {figure}.toml{variant} --dry-run")).ended(0).out;
             let mut commands: Vec<&str> = plan.lines().filter(|line| line.starts_with("splay ")).collect();
             commands.sort_by_key(|line| line.split(' ').nth(2));
             commands.dedup_by_key(|line| line.split(' ').nth(2));
