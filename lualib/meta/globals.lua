@@ -249,6 +249,7 @@ events = nil
 --- file:write("vote")
 --- io.sync(file)  --> true
 --- io.sync(name)  --> true
+--- os.remove(name)
 --- ```
 ---
 --- Errors: `nil, "reason"`, for example if the file doesn't exist. Raises an error if the file is
