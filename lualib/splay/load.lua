@@ -17,7 +17,8 @@
 --- | `pending` | the number of outstanding requests on this instance at the end of each second |
 ---
 --- A workload with `name = "reads"` records `reads.latency`, `reads.failed` and so on. Workloads
---- that share a name are counted together, as are all unnamed workloads.
+--- that share a name are counted together, as are all unnamed workloads. To change the load, stop
+--- one workload and start the next; the first one's outstanding requests still count.
 ---
 --- If `pending` keeps growing, the service is overloaded, and its slowest requests are missing from
 --- `latency`. Give your requests a timeout, or a closed-loop client will wait forever when a
@@ -40,7 +41,7 @@
 ---
 --- Since: 0.3
 local events, measure = require "splay.events", require "splay.measure"
-local mark = require("splay.measure_core").mark
+local mark, warn = require("splay.measure_core").mark, require("splay.layer_core").warn
 -- Faults do not change the monotonic clock.
 local clock = require("splay.misc_core").now
 
@@ -50,7 +51,8 @@ local M = {}
 ---
 --- `load.open { rate = 10, request = print }.stop()`
 ---@class splay.load.clients
----@field stop fun() stops issuing requests and ends the measurement
+---@field stop fun() stops issuing requests. The measurement ends unless another workload of the
+--- same name is running
 
 local function is_time(value) return type(value) == "number" and value >= 0 end
 
@@ -80,7 +82,7 @@ local function check(settings, is_required)
   end
 end
 
--- By the prefix of their measures: the counts of the workloads that run.
+-- By the prefix of their measures: the counts of the workloads that run, or that ran last.
 local meters = {}
 
 -- A request whose thread has died of an error or was killed has ended without saying so.
@@ -96,7 +98,12 @@ end
 local function start_meter(prefix, from)
   -- `successes` is by second. A paused instance gives the samples of its seconds afterwards.
   -- `requesting` is the set of the threads that wait for an answer.
-  local meter = { from = from, workloads = 0, requesting = {}, successes = {} }
+  local earlier = meters[prefix] or { requesting = {} }
+  local meter = { from = from, workloads = 0, requesting = earlier.requesting, successes = {} }
+  if earlier.has_missed then
+    warn("requests that finished between two workloads are missing from the "
+      .. "statistics; to keep measuring during a pause, run a `load.closed` with `clients = 0`")
+  end
   events.thread(function()
     if from > clock() then events.sleep(from - clock()) end
     if meter.workloads > 0 then mark(prefix .. "load_active", true) end
@@ -116,30 +123,32 @@ end
 local function begin(settings)
   local measured_from = clock() + (settings.warm_up or 0)
   local prefix, is_running = settings.name and settings.name .. "." or "", true
-  local meter = meters[prefix] or start_meter(prefix, measured_from)
+  local meter = meters[prefix]
+  if not meter or meter.workloads == 0 then meter = start_meter(prefix, measured_from) end
   meter.workloads = meter.workloads + 1
   local function request(thread, start, ...)
     meter.requesting[thread] = true
     local result, reason = settings.request(...)
     meter.requesting[thread] = nil
     local has_failed = result == false or (result == nil and reason ~= nil)
-    local now = clock()
-    if not is_running then return end
+    local now, latest = clock(), meters[prefix]
+    if latest.workloads == 0 then
+      latest.has_missed = true
+      return
+    end
     if now < measured_from then
       -- Other instances may measure already, and the throughput must count all requests.
       if not has_failed then measure(prefix .. "warming_up", now - start) end
       return
     end
-    local second = math.floor(now - meter.from) + 1
-    if not has_failed then meter.successes[second] = (meter.successes[second] or 0) + 1 end
+    local second = math.floor(now - latest.from) + 1
+    if not has_failed then latest.successes[second] = (latest.successes[second] or 0) + 1 end
     measure(prefix .. (has_failed and "failed" or "latency"), now - start)
   end
   local function stop()
     if not is_running then return end
     is_running, meter.workloads = false, meter.workloads - 1
-    if meter.workloads > 0 then return end
-    meters[prefix] = nil
-    mark(prefix .. "load_active", false)
+    if meter.workloads == 0 then mark(prefix .. "load_active", false) end
   end
   return { stop = stop }, function() return is_running end, request
 end

@@ -30,6 +30,7 @@ local RETRY_SECONDS, MAX_RETRY_SECONDS = 0.005, 0.25
 ---@field is_connecting boolean?
 ---@field dialling any the socket of a connection attempt
 ---@field reason string? why the link has ended
+---@field is_idle boolean? whether it is connected, and its thread has nothing to write
 ---@field is_first boolean? whether it is the first link to the peer during the start of the job
 ---@field is_written boolean? whether it is closed, and the kernel has all of its bytes
 ---@field answer string? the peer's answer to that, KEEP or DONE
@@ -184,7 +185,7 @@ local function greet(self, link, stream)
   stream:setoption("tcp-nodelay", true)
   local ok, reason = stream:send(core.greeting(is_duplex, "_link", core.me()))
   if not ok then return nil, reason end
-  core.linger(events.thread(function() read_to_end(self, connection) end))
+  core.linger(events.thread(function() read_to_end(self, connection) end), true)
   return connection
 end
 
@@ -233,7 +234,7 @@ local function accept(self)
       accepted = accepted + 1
       local connection = { socket = stream, number = accepted }
       self.open[accepted] = connection
-      core.linger(events.thread(function() serve(self, connection) end))
+      core.linger(events.thread(function() serve(self, connection) end), true)
     elseif not self.is_stopped then
       events.sleep(0.1) -- too many sockets are open
     end

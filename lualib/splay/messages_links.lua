@@ -1,12 +1,14 @@
 --- Implements the reliable links of `splay.messages`: a queue for each receiver, and a thread that
---- writes it to a connection of `splay.messages_connections`.
+--- writes it to a connection of `splay.messages_connections`. That thread has to wait for the CPU
+--- like any other, so an idle link is written to as soon as the sender waits or finishes.
 
 local core, listen = require "splay.messages_core", require "splay.messages_connections"
 local events = require "splay.events"
-local now = require("splay.misc_core").now
+local now, warn = require("splay.misc_core").now, require("splay.layer_core").warn
+local run_next = require("splay.messages_links_core").run_next
 
--- Bytes that may wait for one peer. Beyond that the link breaks, instead of filling the memory.
-local MAX_QUEUED_BYTES = 2 * core.max_frame_bytes
+-- The default for `max_queued_bytes`.
+local MAX_QUEUED_BYTES = 8 * core.max_frame_bytes
 -- Time for a silent receiver to end a closed link. If its machine is gone, TCP would never tell.
 local CLOSE_SECONDS = 60
 -- The part of a grace time in which links may write. `broken` gets the rest.
@@ -87,21 +89,52 @@ end
 -- Writes the queue of a link until the link ends. Returns the reason, unless the link has one.
 local function write(connections, link, stream)
   while not link.reason do
-    local frame
-    if link.owes_answer then
+    local frame, sent
+    link.is_idle = false
+    if link.begun then
+      frame, sent, link.begun = link.begun, link.sent, nil
+      if link.failure ~= "full" then return link.failure end
+    elseif link.owes_answer then
       frame, link.owes_answer = connections.KEEP, false
     elseif link.first <= link.last then
       frame, link.first = dequeue(link, link.first, "written"), link.first + 1
     else
       link.has_unsent = false
       if link.closing then return close_link(connections, link, stream) end
+      link.is_idle = true
       events.wait(link)
     end
     if frame then
-      local ok, reason = core.write(stream, frame)
+      local ok, reason = core.write(stream, frame, sent)
       if not ok then return reason end
     end
   end
+end
+
+-- Writes as much as fits, and leaves the rest to the link's thread.
+local function write_without_waiting(link)
+  while link.is_idle and not link.reason and not link.owes_answer do
+    link.has_unsent = link.first <= link.last
+    if not link.has_unsent then return end
+    local frame = dequeue(link, link.first, "written")
+    link.first = link.first + 1
+    if frame then
+      local ok, failure, sent = core.write(link.connection.socket, frame, false)
+      if not ok then
+        link.is_idle, link.begun, link.failure, link.sent = false, frame, failure, sent
+        events.fire(link)
+      end
+    end
+  end
+end
+
+-- The idle links on which the running thread has sent messages.
+local pending = {}
+
+local function write_pending()
+  local links = pending
+  pending = {}
+  for _, link in ipairs(links) do write_without_waiting(link) end
 end
 
 -- Connects a link and writes its messages. Returns the reason why it has ended.
@@ -163,11 +196,14 @@ return function()
   ---@field broken nil|fun(node: splay.messages.Node, reason: string) an optional callback, called
   --- when the link to a node breaks and messages to that node may have been lost. It runs in its
   --- own thread
-  local Links = { on = core.handlers() }
+  ---@field max_queued_bytes integer how many bytes may wait for one node; 128 MiB by default.
+  --- Beyond that, the link breaks instead of filling the memory, and the run prints a warning
+  local Links = { on = core.handlers(), max_queued_bytes = MAX_QUEUED_BYTES }
 
   local function start(link)
     link.earlier = nil
-    connections:adopt(link) -- before the peer can close its connection
+    -- It adopts the connection before the peer can close it.
+    link.is_idle = connections:adopt(link) ~= nil
     core.linger(events.thread(function()
       local why = run(connections, link)
       live[link.number] = nil
@@ -186,7 +222,7 @@ return function()
       if Links.broken then return Links.broken(link.node, why) end
       if is_handled or is_closed and of_layers[1] then return end
       core.warn("the link to " .. link.node .. " broke: " .. why .. "; set `broken` to handle that")
-    end))
+    end), true)
   end
 
   local function enqueue(node, frame, ticket)
@@ -200,8 +236,15 @@ return function()
     end
     link.last, link.bytes = link.last + 1, link.bytes + core.count_frame(node, frame)
     link.queue[link.last], link.queue[-link.last], link.has_unsent = frame, ticket, true
-    if link.bytes > MAX_QUEUED_BYTES then abort(link, "the receiver is too slow") end
-    events.fire(link)
+    if link.bytes > Links.max_queued_bytes then
+      warn(("a reliable link broke and dropped its messages, because more than "
+        .. "%.3g MiB were queued for one node; raise `messages.reliable().max_queued_bytes`")
+        :format(Links.max_queued_bytes / 2 ^ 20))
+      abort(link, "the receiver is too slow")
+    elseif link.is_idle then
+      if not pending[1] then run_next(write_pending) end
+      pending[#pending + 1] = link
+    end
   end
 
   -- Raises the error of a native function at the line of the program.

@@ -80,7 +80,7 @@ fn describe_splayd(config: &Config) -> SplaydInfo {
         native: config.native_libraries.clone(),
         degraded: confine::degraded(config),
         proofs: 1,
-        access: 1,
+        access: 2,
         faults: 1,
         seeding: Seeding::default().into(),
         ephemeral: 0,

@@ -26,7 +26,9 @@ use splay_drivers::disk_share::JobDisk;
 use splay_drivers::emulation::{EmulatedNetwork, JobTraffic};
 use splay_drivers::real::RealDriver;
 use splay_drivers::real::perimeter::{Perimeter, PerimeterConfig};
+use splay_model::access::OWN_LINKS_VARIABLE;
 use splay_model::groups::Groups;
+use splay_model::queues::Queues;
 use splay_model::seed::Seed;
 use splay_model::topology::Pins;
 use splay_model::{ListError, NodeLists};
@@ -324,7 +326,12 @@ fn build_traffic(setup: &JobSetup, nodes: &JobNodes, seed: Seed) -> Result<Optio
             Some((Arc::new(topology), sites))
         }
     };
-    let emulation = EmulatedNetwork::of_job(placed, &groups, &nodes.nodes, limits.ports, seed);
+    let queues = Queues::of_environment(&setup.environment)?;
+    let mut emulation = EmulatedNetwork::of_job(placed, &groups, &nodes.nodes, limits.ports, seed)
+        .map(|network| network.with_queues(queues));
+    if setup.environment.contains_key(OWN_LINKS_VARIABLE) {
+        emulation = emulation.map(EmulatedNetwork::with_own_links);
+    }
     let emulation = match setup.faults {
         0 => emulation,
         _ => Some(EmulatedNetwork::faulty(emulation, &nodes.nodes, limits.ports, seed)),

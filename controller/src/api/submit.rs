@@ -11,13 +11,14 @@ use axum::http::header::CONTENT_TYPE;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest as _, Sha256};
-use splay_model::access::ACCESS_VARIABLE;
+use splay_model::access::{ACCESS_VARIABLE, OWN_LINKS_VARIABLE};
 use splay_model::churn::ChurnSchedule;
 use splay_model::groups::Groups;
 use splay_model::quantity::{size_and_limit_text, size_text};
+use splay_model::queues::Queues;
 use splay_model::scenario::TestbedFaults;
 use splay_model::topology::{Pins, SITES_VARIABLE};
-use splay_protocol::api::{ErrorCode, FileInfo, Role, Submit, Submitted};
+use splay_protocol::api::{ErrorCode, FileInfo, Role, SplaydState, Submit, Submitted};
 use splay_protocol::session::EtcdAccess;
 use splay_protocol::submission::Submission;
 use splay_protocol::submission::{CHURN_FILE, FAULTS_FILE, TOPOLOGY_FILE};
@@ -68,6 +69,17 @@ pub async fn submit(
     };
     if let Some(text) = parsed_topology(&mut submit.submission).map_err(ApiError::bad)? {
         files.push((TOPOLOGY_FILE.to_owned(), text.into_bytes()));
+    }
+    // During an upgrade, a job can still use all splayds. They then divide access links like any other shared link.
+    let environment = &mut submit.submission.environment;
+    let has_earlier_splayd = |state: &crate::state::State| {
+        state
+            .splayds()
+            .values()
+            .any(|splayd| splayd.state == SplaydState::Online && splayd.record.info.access < 2)
+    };
+    if environment.contains_key(OWN_LINKS_VARIABLE) && app.hub.query(has_earlier_splayd).await? {
+        environment.remove(OWN_LINKS_VARIABLE);
     }
     if let Submission { faults: Some(faults), churn, .. } = &submit.submission {
         files.push((FAULTS_FILE.to_owned(), faults.clone().into_bytes()));
@@ -306,6 +318,10 @@ async fn build_spec(
 fn parsed_topology(submission: &mut Submission) -> Result<Option<String>, String> {
     Groups::of_environment(&submission.environment, submission.instances)
         .with_access(&submission.environment)?;
+    Queues::of_environment(&submission.environment)?;
+    if submission.environment.contains_key(ACCESS_VARIABLE) {
+        submission.environment.entry(OWN_LINKS_VARIABLE.to_owned()).or_default();
+    }
     let Some(text) = &submission.topology else { return Ok(None) };
     let topology =
         splay_import::topology::parse(text).map_err(|error| format!("submission.topology: {error}"))?;
@@ -315,6 +331,9 @@ fn parsed_topology(submission: &mut Submission) -> Result<Option<String>, String
     }
     if topology.needs_modelnet_extensions() {
         submission.environment.entry(ACCESS_VARIABLE.to_owned()).or_default();
+    }
+    if topology.limits_bandwidth() {
+        submission.environment.entry(OWN_LINKS_VARIABLE.to_owned()).or_default();
     }
     Ok(Some(topology.to_text()))
 }

@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use splay_model::access::OWN_LINKS_VARIABLE;
 use splay_model::quantity::size_and_limit_text;
+use splay_model::queues::{DISCIPLINE_VARIABLE, PACKETS_VARIABLE};
 use splay_protocol::api::SplaydState;
 
 use super::job::NativeBuild;
@@ -170,6 +172,10 @@ fn lasting_mismatch(splayd: &Splayd, request: &PlacementRequest<'_>) -> Option<S
     }
     if submission.environment.contains_key(splay_model::access::ACCESS_VARIABLE) && info.access == 0 {
         return Some("are too old for access links, NAT or this topology".to_owned());
+    }
+    let of_links = [OWN_LINKS_VARIABLE, PACKETS_VARIABLE, DISCIPLINE_VARIABLE];
+    if info.access < 2 && of_links.iter().any(|name| submission.environment.contains_key(*name)) {
+        return Some("are too old for this job's limited links or queues".to_owned());
     }
     if submission.faults.is_some() && info.faults == 0 {
         return Some("are too old for faults".to_owned());

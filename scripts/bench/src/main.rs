@@ -29,7 +29,7 @@ use crate::sections::Effort;
 #[derive(Debug, Parser)]
 #[command(name = "splay-bench", version)]
 struct Arguments {
-    /// Sections to measure [default: all but `baseline` and `tcp`]
+    /// Sections to measure [default: all but `baseline`, `tcp` and `fans`]
     #[arg(value_enum)]
     sections: Vec<Section>,
     /// The `splay` binary [default: the one beside this one]
@@ -78,6 +78,8 @@ enum Section {
     Traffic,
     /// Simulated and emulated TCP beside the kernel's; needs root, and half an hour
     Tcp,
+    /// Transfers that compete for access links, over the kernel and on each engine; needs root, and 4 minutes a round
+    Fans,
 }
 
 fn main() -> anyhow::Result<()> {
@@ -110,6 +112,7 @@ fn main() -> anyhow::Result<()> {
             Section::Testbed => testbed::testbed(splay.binary(), sessions),
             Section::Simulation => simulation::simulation(&splay, &nodes, simulated_ring),
             Section::Tcp => tcp::tcp(&splay, arguments.kernel_times.as_deref()),
+            Section::Fans => tcp::fans(&splay, rounds),
             Section::Traffic => traffic::traffic(&splay, rounds),
         }?;
         write!(out, "\n{text}")?;

@@ -57,6 +57,7 @@ mod run;
 mod run_messages;
 mod same_results;
 mod sandbox;
+mod saturation;
 mod seeds;
 mod sharing;
 mod sim;

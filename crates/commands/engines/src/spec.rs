@@ -22,7 +22,7 @@
 //! * `grace_seconds`: time for `job.on_stop` at a graceful leave.
 //! * `for_seconds`: `--for`, or null.
 //! * `sandbox`, `max_memory_bytes`, `slice_seconds`: limits of an instance; null: none.
-//! * `emulated_topology`, `topology_places`: with `run --topology`.
+//! * `emulated_topology`, `topology_places`, `emulated_queues`: the network of `splay run`.
 //! * `machines`: the value of `--on`. `first_port` and `workers` do not apply then.
 //! * `workers`, `jit`: number of workers; whether LuaJIT's compiler is on.
 //! * `plot`: pictures to draw at the end.
@@ -45,6 +45,7 @@ use splay_common::shipped::{argument_of, describe, without_folder};
 use splay_model::ListType;
 use splay_model::groups::{Group, Groups};
 use splay_model::quantity::duration_text;
+use splay_model::queues::Queues;
 use splay_model::seed::{Seed, Seeding};
 use splay_overlay_svg::PictureKind;
 use splay_protocol::submission::PlaceOrder;
@@ -130,6 +131,9 @@ pub struct RunSpec {
     /// How positions are assigned to places of the topology.
     #[serde(default, skip_serializing_if = "is_ordered")]
     pub topology_places: PlaceOrder,
+    /// The queues of the emulated network.
+    #[serde(rename = "emulated_queues", default, skip_serializing_if = "Queues::is_default")]
+    pub queues: Queues,
     pub workers: u32,
     pub jit: bool,
     /// Longest time that a thread may run without yielding.

@@ -37,13 +37,14 @@ pub const INDEX: &str = "results/archive.json";
 const SHIPPED: &str = "results/shipped";
 
 /// Results that belong into the archive, if they are there.
-const TABLES: [&str; 8] = [
+const TABLES: [&str; 9] = [
     "runs.csv",
     "checks.csv",
     "samples.csv.gz",
     "counters.csv.gz",
     "instances.csv.gz",
     "traffic.csv.gz",
+    "drops.csv.gz",
     "comparison.json",
     "report.html",
 ];

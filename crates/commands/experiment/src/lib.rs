@@ -10,6 +10,7 @@ mod compare;
 mod comparison;
 mod decimal;
 mod design;
+mod drops;
 mod engine;
 mod estimate;
 mod evaluation;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use splay_reporters::counters::COLUMNS;
 use splay_reporters::measures::{is_auxiliary, service_throughput, workload_seconds};
 
+use crate::drops::is_drops;
 use crate::parts;
 use crate::statistic::Statistic;
 use crate::traffic::{self, is_traffic, split_group};
@@ -173,13 +174,14 @@ pub fn seconds_after(metrics: &Metrics, warm_up: Duration) -> f64 {
 
 /// `messages` for `engine.messages`. `None`: that is no name of the engine's.
 pub fn without_prefix(name: &str) -> Option<&str> {
-    name.strip_prefix(ENGINE).filter(|bare| OF_ENGINE.contains(&split_group(bare).1) || is_traffic(bare))
+    name.strip_prefix(ENGINE)
+        .filter(|bare| OF_ENGINE.contains(&split_group(bare).1) || is_traffic(bare) || is_drops(bare))
 }
 
 /// Whether a name, with or without the prefix, is one of those that the engine divides by the live nodes.
 pub fn is_for_each_node(name: &str) -> bool {
     let bare = name.strip_prefix(ENGINE).unwrap_or(name);
-    is_traffic(bare) || bare == "calls"
+    is_traffic(bare) || is_drops(bare) || bare == "calls"
 }
 
 /// Whether a name means a metric of the engine, given the names of all metrics.
@@ -212,11 +214,11 @@ fn is_measure(name: &str, names: &BTreeSet<&str>) -> bool {
 }
 
 /// Whether a table without chosen columns has a metric. It has the mean of each measure, the engine's metrics and the
-/// user's, each under one name. It leaves out those of groups, and the live nodes.
+/// user's, each under one name. It leaves out those of groups, the drops and the live nodes.
 pub fn is_in_summary(name: &str, names: &BTreeSet<&str>) -> bool {
     let (group, rest) = split_group(name.strip_prefix(ENGINE).unwrap_or(name));
     let is_group = |group: &str| names.contains(format!("{ENGINE}{group}/{LIVE}").as_str());
-    if group.is_some_and(is_group) || rest == LIVE && is_of_engine(name, names) {
+    if group.is_some_and(is_group) || (rest == LIVE || is_drops(rest)) && is_of_engine(name, names) {
         return false;
     }
     if let Some(bare) = without_prefix(name) {
@@ -237,7 +239,7 @@ pub enum Series<'a> {
     Samples(&'a str, Statistic),
     /// A column of counters.csv.
     Counter(&'a str),
-    /// The messages or bytes of a group or a kind.
+    /// The messages or bytes of a group or a kind, or the drops of a cause.
     Traffic(&'a str),
 }
 
@@ -253,7 +255,7 @@ impl<'a> Series<'a> {
         if is_column {
             Some(Series::Counter(counter))
         } else {
-            is_traffic(counter).then_some(Series::Traffic(counter))
+            (is_traffic(counter) || is_drops(counter)).then_some(Series::Traffic(counter))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The samples, counters, instances and traffic of one run, each as a gzip member with the run in its first column.
+//! The samples, counters, instances, traffic and drops of one run, each as a gzip member with the run in its first column.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -17,7 +17,7 @@ use splay_reporters::{counters, traffic};
 pub const INSTANCES: &str = "instances.csv";
 
 /// Tables that the engines write, and their columns. The first column of the file of all runs is the run.
-pub const TABLES: [(&str, &str); 4] = [
+pub const TABLES: [(&str, &str); 5] = [
     ("samples.csv", "seconds,instance,measure,value,key,group,site"),
     ("counters.csv", counters::COLUMNS),
     (
@@ -25,6 +25,7 @@ pub const TABLES: [(&str, &str); 4] = [
         "instance,starts,cpu_seconds,memory_bytes,sent_bytes,received_bytes,calls_made,calls_served,group,site",
     ),
     (traffic::NAME, traffic::COLUMNS),
+    (traffic::DROPS_NAME, traffic::DROPS_COLUMNS),
 ];
 
 /// The last columns of samples and instances. Parts have no header, so a run leaves out only those at the very end that it
@@ -155,7 +156,7 @@ pub fn instances(results: &Path) -> Vec<Instance> {
 }
 
 /// Tables that a repeated simulation gives again.
-pub const REPEATED: [&str; 3] = [TABLES[0].0, TABLES[1].0, TABLES[3].0];
+pub const REPEATED: [&str; 4] = [TABLES[0].0, TABLES[1].0, TABLES[3].0, TABLES[4].0];
 
 /// The rows of one of the tables in [`REPEATED`], without the `ignored` columns.
 pub fn repeated_rows(results: &Path, name: &str, ignored: &[&str]) -> Vec<csv::StringRecord> {

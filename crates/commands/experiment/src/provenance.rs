@@ -82,6 +82,10 @@ impl Build {
                 format!("note: {maker} made {count} of these runs; {REMEDY}")
             });
         }
+        if records.iter().any(|record| release::has_earlier_links(&record.version)) {
+            warnings.push("note: releases before 0.6.0 gave wrong times on busy bandwidth-limited links, and for reliable links on a \
+                 busy CPU".to_owned());
+        }
         let succeeded = || records.iter().filter(|record| record.succeeded());
         if are_mixed(succeeded()) {
             let mut rows: BTreeMap<_, Vec<&RunRecord>> = BTreeMap::new();

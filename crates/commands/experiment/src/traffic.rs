@@ -10,7 +10,7 @@ use splay_model::message_kind::ALL_TRAFFIC;
 use splay_reporters::results::read_json;
 use splay_reporters::traffic::NAME;
 
-use crate::parts;
+use crate::{drops, parts};
 
 /// A row of traffic.csv.
 #[derive(Deserialize)]
@@ -105,6 +105,7 @@ pub fn metrics(folder: &Path, messages: Option<f64>) -> Vec<(String, f64)> {
         }
         add(&format!("{group}/"), totals["mean_live"].as_f64(), totals, own);
     }
+    sums.extend(drops::sums(folder));
     let live = summary["mean_live"].as_f64().or_else(|| mean_of_trace(folder, &summary));
     add("", live.or(summary["instances"].as_f64()), &summary["usage"], sums);
     metrics

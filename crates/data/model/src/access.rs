@@ -12,6 +12,10 @@ use crate::quantity::{rate, rate_text};
 /// properties that splayds up to release 0.4.0 would ignore, so that the controller keeps it away from them.
 pub const ACCESS_VARIABLE: &str = "SPLAY_ACCESS";
 
+/// The controller sets this variable if each splayd is to apply its own nodes' access links. That changes what the splayds
+/// send to each other, so all of them need release 0.6.0 or later.
+pub const OWN_LINKS_VARIABLE: &str = "SPLAY_OWN_LINKS";
+
 /// How long a NAT keeps a UDP mapping after the last outgoing datagram: the minimum that RFC 4787 allows.
 pub const MAPPING_LIFETIME: Duration = Duration::from_secs(120);
 

@@ -6,6 +6,7 @@
 
 pub mod access;
 pub mod churn;
+pub mod drops;
 pub mod errno;
 pub mod faults;
 pub mod groups;
@@ -17,6 +18,7 @@ pub mod list;
 pub mod message_kind;
 pub mod node;
 pub mod quantity;
+pub mod queues;
 mod regions;
 pub mod scenario;
 pub mod script;

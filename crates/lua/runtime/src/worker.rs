@@ -254,7 +254,14 @@ impl Worker {
 
     /// Reports the traffic since the last call, with this time since 1970. A worker on real sockets does so by itself.
     pub fn report_traffic(&self, at: Duration) {
-        self.totals.report_traffic(at, &mut *self.sink.borrow_mut());
+        self.totals.report_traffic(at, &mut **self.driver.borrow_mut(), &mut *self.sink.borrow_mut());
+    }
+
+    /// The CPU time of all instances since the start. In virtual time, only explicit costs count.
+    pub fn cpu_time(&self) -> Duration {
+        let slots = if self.totals.spends.get() { &self.slots[..] } else { &[] };
+        let uncounted = slots.iter().filter_map(|slot| slot.instance.as_ref()?.uncounted_work(self.since));
+        self.totals.cpu.get() + uncounted.sum::<Duration>()
     }
 
     /// Counters of all instances since the start.
@@ -494,14 +501,24 @@ impl Worker {
     fn drain(&mut self, until: Option<Duration>) -> io::Result<StepResult> {
         self.check_last_states();
         if !self.driver.borrow().has_unsent_data() {
+            self.report_last_drops();
             return Ok(StepResult::Empty);
         }
         self.account_cpu(None);
         let mut wakes = Vec::new();
         self.driver.borrow_mut().poll(until, &mut wakes)?;
         self.since = self.driver.borrow().now();
+        self.report_last_drops();
         let woken = wakes.iter().any(|wake| matches!(wake, Wake::External));
         Ok(if woken { StepResult::Woken } else { StepResult::Progress })
+    }
+
+    /// A real driver still drops packets after their instances have ended.
+    fn report_last_drops(&self) {
+        if !self.is_virtual {
+            let at = self.driver.borrow().wall();
+            self.report_traffic(at);
+        }
     }
 
     /// Runs until no instance is left or nothing can happen any more.

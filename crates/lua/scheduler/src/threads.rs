@@ -72,6 +72,8 @@ pub struct Thread<C, R, E> {
     pub timed: bool,
     /// A library needs it to send what the program has left at its end.
     pub outlives_program: bool,
+    /// Resuming it costs no modelled CPU time.
+    pub is_free: bool,
 }
 
 impl<C, R, E> Thread<C, R, E> {
@@ -133,6 +135,7 @@ impl<C: Copy, R, E> Threads<C, R, E> {
             holds_lock: false,
             timed: false,
             outlives_program: false,
+            is_free: false,
         });
         ThreadId { index, generation: 0 }
     }

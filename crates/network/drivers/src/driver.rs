@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
+use splay_model::drops::Drops;
 pub use splay_tcp_model::byte_queue::ByteQueue;
 pub use splay_tcp_model::shared_bytes::{Copies, SharedBytes};
 
@@ -288,6 +289,16 @@ pub trait Driver {
         false
     }
 
+    /// Returns the packets that were dropped since the last call.
+    fn take_drops(&mut self) -> Drops {
+        Drops::default()
+    }
+
+    /// A reason to distrust the times of this run.
+    fn warning(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Marks an owner's processor as busy until a time. In virtual time its sockets become ready no sooner.
     /// On a real network, a socket in mode [`WatchMode::Readable`] is reported only once meanwhile.
     fn pause(&mut self, _owner: Owner, _until: Duration) {}
@@ -383,6 +394,10 @@ pub trait Driver {
     fn is_acknowledged(&self, socket: SocketId) -> bool;
     /// Sends a datagram.
     fn send_to(&mut self, socket: SocketId, data: &[u8], address: SocketAddr) -> io::Result<usize>;
+    /// The same for a sender that can't wait: if the socket has no room, the driver keeps the datagram and sends it later.
+    fn post_to(&mut self, socket: SocketId, data: &[u8], address: SocketAddr) -> io::Result<usize> {
+        self.send_to(socket, data, address)
+    }
     /// Receives a datagram; a longer one is cut.
     fn recv_from(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)>;
     /// Returns an address whose closed port has refused a datagram of this socket, once for each datagram. The socket is

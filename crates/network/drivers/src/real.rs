@@ -2,14 +2,17 @@
 //! limit on the number of descriptors but the process's own. Knows no Lua and no instance
 //! beyond its [`Owner`] number.
 
+mod backlog;
 mod gate;
 mod guard;
 mod options;
+mod overflows;
 pub mod perimeter;
 mod poll;
 mod refusals;
 mod resolver;
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io;
 use std::net::{Shutdown, SocketAddr};
@@ -26,6 +29,7 @@ use rustix::net::{
     self, AddressFamily, RecvFlags, SendFlags, SocketAddrAny, SocketAddrUnix, SocketFlags, SocketType,
 };
 use slab::Slab;
+use splay_model::drops::Drops;
 
 use crate::driver::{
     Driver, Family, OptionName, Owner, Query, Readiness, SocketId, SocketOption, Transport, UNNAMED, Wake,
@@ -49,6 +53,8 @@ struct Socket {
     watch: Option<WatchMode>,
     /// On a testbed, each socket that an instance opens has one.
     guard: Option<Box<Guard>>,
+    /// `None`: no datagram has been read from it.
+    overflows: Option<overflows::Overflows>,
 }
 
 impl Socket {
@@ -71,6 +77,9 @@ pub struct RealDriver {
     /// Sockets of busy owners that the kernel does not report meanwhile.
     silenced: Vec<(Duration, u32)>,
     perimeter: Option<Arc<Perimeter>>,
+    backlogs: BTreeMap<SocketId, backlog::Backlog>,
+    backlog_bytes: usize,
+    drops: Drops,
 }
 
 impl RealDriver {
@@ -88,6 +97,9 @@ impl RealDriver {
             paused: FxHashMap::default(),
             silenced: Vec::new(),
             perimeter: None,
+            backlogs: BTreeMap::new(),
+            backlog_bytes: 0,
+            drops: Drops::default(),
         })
     }
 
@@ -166,7 +178,14 @@ impl RealDriver {
     }
 
     fn insert(&mut self, descriptor: OwnedFd, owner: Owner, family: Family) -> SocketId {
-        let key = self.sockets.insert(Socket { descriptor, owner, family, watch: None, guard: None });
+        let key = self.sockets.insert(Socket {
+            descriptor,
+            owner,
+            family,
+            watch: None,
+            guard: None,
+            overflows: None,
+        });
         SocketId(u32::try_from(key).expect("descriptors are 31-bit numbers, so are their slots"))
     }
 }
@@ -299,6 +318,7 @@ impl Driver for RealDriver {
     }
 
     fn bind(&mut self, socket: SocketId, address: SocketAddr) -> io::Result<()> {
+        self.take_over_backlog(socket, address.port());
         match self.guarded(socket)? {
             (fd, Some(guard)) => guard.bind(fd, address),
             (fd, None) => retry(|| net::bind(fd, &address)),
@@ -431,13 +451,29 @@ impl Driver for RealDriver {
     }
 
     #[inline]
+    fn post_to(&mut self, socket: SocketId, data: &[u8], address: SocketAddr) -> io::Result<usize> {
+        self.send_or_keep(socket, data, address)
+    }
+
+    fn has_unsent_data(&self) -> bool {
+        !self.backlogs.is_empty()
+    }
+
+    fn take_drops(&mut self) -> Drops {
+        std::mem::take(&mut self.drops)
+    }
+
+    #[inline]
     fn recv_from(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         let (fd, guard) = self.guarded(socket)?;
         if let Some(guard) = guard.filter(|guard| guard.filters_datagrams()) {
             let received = guard.receive_admitted(fd, buffer, RecvFlags::empty());
-            return self.postpone(socket, received);
+            return self
+                .postpone(socket, received)
+                .inspect(|(length, _)| self.note_received(socket, *length));
         }
         let (length, _, address) = retry(|| net::recvfrom(fd, &mut *buffer, RecvFlags::empty()))?;
+        self.note_received(socket, length);
         Ok((length, inet(address)?))
     }
 
@@ -455,12 +491,22 @@ impl Driver for RealDriver {
     }
 
     fn close(&mut self, socket: SocketId) {
+        self.count_overflows(socket);
+        if let Some(backlog) = self.backlogs.get_mut(&socket) {
+            backlog.is_closed = true;
+            let entry = &mut self.sockets[socket.0 as usize];
+            (entry.watch, entry.overflows) = (None, None);
+            return self.poller.unregister(entry.watched());
+        }
         // Closing the only descriptor of a socket also takes it out of the epoll set.
         self.sockets.try_remove(socket.0 as usize);
     }
 
     fn close_all(&mut self, owner: Owner) {
-        self.sockets.retain(|_, socket| socket.owner != owner);
+        let owned = self.sockets.iter().filter(|(_, socket)| socket.owner == owner);
+        for socket in Vec::from_iter(owned.map(|(key, _)| SocketId(key as u32))) {
+            self.close(socket);
+        }
     }
 
     fn local_address(&self, socket: SocketId) -> io::Result<SocketAddr> {
@@ -536,7 +582,11 @@ impl Driver for RealDriver {
             self.unpause()?;
         }
         let before = wakes.len();
-        let timeout = until.map(|until| until.saturating_sub(self.start.elapsed()));
+        let mut timeout = until.map(|until| until.saturating_sub(self.start.elapsed()));
+        if self.has_unsent_data() {
+            self.flush_backlogs();
+            timeout = Some(timeout.unwrap_or(Duration::MAX).min(backlog::RETRY_INTERVAL));
+        }
         let sockets = &self.sockets;
         let signalled = self.poller.wait(timeout, |key, readable, writable| {
             // The socket may have been closed after the event.

@@ -49,8 +49,8 @@ pub struct Origin {
 #[derive(Debug, Default)]
 pub struct Causes {
     packets: PacketNumber,
-    /// Causes of sends whose packets have not left.
-    sends: Waiting<(Cause, Option<PacketNumber>)>,
+    /// Causes of sends whose packets have not been seen, with their times.
+    sends: Waiting<(Time, (Cause, Option<PacketNumber>))>,
     /// Packets that were not received, with their arrivals.
     in_flight: Waiting<(Time, PacketNumber)>,
     /// Steps that received a packet, in ascending order, with their nodes.
@@ -77,7 +77,7 @@ impl Causes {
                     &mut self.sends,
                     (step.node, to),
                     payload,
-                    (step.cause, receipt.map(|receipt| receipt.2)),
+                    (now, (step.cause, receipt.map(|receipt| receipt.2))),
                 );
                 None
             }
@@ -120,7 +120,9 @@ impl Causes {
         if let Some(arrives) = packet.arrives {
             push(&mut self.in_flight, way, payload, (arrives, self.packets));
         }
-        let (step, cause) = take(&mut self.sends, way, payload, |_| true).unzip();
+        // A packet on limited links is seen when it arrives, and its sender may have sent others since.
+        let send = take(&mut self.sends, way, payload, |(at, _)| *at <= packet.left);
+        let (step, cause) = send.map(|(_, origin)| origin).unzip();
         Origin { number: self.packets, step, packet: cause.flatten() }
     }
 }

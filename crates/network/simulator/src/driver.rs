@@ -22,6 +22,7 @@ use splay_drivers::driver::{
     ByteQueue, Cause, Coming, Driver, Family, LocalNetwork, OptionName, Owner, Query, Readiness, SharedBytes,
     SocketId, SocketOption, Step, Transport, Wake, WatchMode,
 };
+use splay_model::drops::Drops;
 use splay_model::scenario::Twin;
 use splay_model::seed::{Purpose, Seed};
 
@@ -445,6 +446,10 @@ impl Driver for VirtualDriver {
 
     fn resolve(&mut self, owner: Owner, query: u64, question: Query) {
         self.network.resolve(owner, query, question);
+    }
+
+    fn take_drops(&mut self) -> Drops {
+        std::mem::take(&mut self.network.drops)
     }
 
     fn poll(&mut self, until: Option<Duration>, wakes: &mut Vec<Wake>) -> io::Result<()> {

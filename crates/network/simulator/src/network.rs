@@ -8,13 +8,13 @@ mod calls;
 mod connections;
 mod datagrams;
 mod endpoints;
-mod event_queue;
 mod faults;
 mod held;
 mod hosts;
 mod ideal;
 pub mod inspect;
 mod invariants;
+mod limited;
 mod local;
 mod multicast;
 mod nat;
@@ -36,12 +36,16 @@ use slab::Slab;
 use smallvec::SmallVec;
 use splay_drivers::driver::{Family, Owner, SharedBytes, SocketId, Transport, Wake, WatchMode};
 use splay_model::access::NatMappings;
+use splay_model::drops::{DropCause, Drops};
+use splay_model::queues::Queues;
 use splay_model::seed::Seed;
+use splay_runtime::vm::raw::prefetch::fetch_unaligned;
+use splay_tcp_model::event_queue::EventQueue;
+use splay_tcp_model::links::Links;
 
 use connections::Connections;
-use datagrams::{Datagram, DatagramQueues};
+use datagrams::Datagram;
 use endpoints::Endpoints;
-use event_queue::EventQueue;
 use held::HeldMessages;
 pub use held::MessageId;
 use hosts::{HostId, HostTable};
@@ -108,10 +112,6 @@ enum Event {
     Datagram(Datagram),
     /// A datagram is sent after waiting for a paused host.
     DepartDatagram(Box<Datagram>),
-    /// It is the turn of the datagrams from one host to another on their limited links.
-    DatagramTurn(Owner, Owner),
-    /// A datagram has its turn in the shared queue of a link.
-    CrossLinks(Box<datagrams::CrossingDatagram>),
     /// A UDP socket learns that a port is closed.
     Unreachable { to: SocketRef, port: SocketAddr },
     /// The name service answers.
@@ -161,6 +161,8 @@ pub struct Network {
     name_latency: Time,
     hosts: HostTable,
     counters: Counters,
+    /// The drops that the driver has yet to report.
+    pub(crate) drops: Drops,
     /// The datagram that is being sent is the copy for a twin, which no program has sent.
     pub(crate) is_copying: bool,
     /// Records packets, if the run is recorded.
@@ -170,7 +172,7 @@ pub struct Network {
     model: Option<Box<NetworkModel>>,
     tcp: TcpModel,
     connections: Connections,
-    datagram_queues: DatagramQueues,
+    links: Links<limited::Parcel>,
     /// The mappings of all hosts behind NAT, by inner address.
     mappings: NatMappings<SocketAddr>,
     /// The sending end of every ideal stream that has sent something through a model.
@@ -226,11 +228,16 @@ fn record(
 impl Network {
     /// Makes an empty network at time 0 with this seed.
     pub fn new(config: &NetworkConfig, seed: Seed) -> Network {
+        let queues = config
+            .model
+            .as_ref()
+            .map(|model| Queues { packets: model.queue_packets, is_fifo: model.is_fifo });
         Network {
             now: 0,
             sockets: Slab::new(),
             owned: Vec::new(),
             counters: Counters::default(),
+            drops: Drops::default(),
             is_copying: false,
             generations: 0,
             ports: Ports::default(),
@@ -247,7 +254,7 @@ impl Network {
             model: config.model.clone().map(|model| Box::new(NetworkModel::new(seed, model))),
             tcp: config.tcp,
             connections: Connections::default(),
-            datagram_queues: DatagramQueues::default(),
+            links: Links::new(queues.unwrap_or_default()).with_prefetch(fetch_unaligned),
             mappings: NatMappings::default(),
             senders: BTreeMap::new(),
             queues: FlowQueues::default(),
@@ -281,8 +288,14 @@ impl Network {
     }
 
     /// Passes the observer a packet that is sent between two hosts at this time, with its fate.
-    fn observe(
+    fn observe(&self, hosts: (Owner, Owner), fate: Fate, connection: Option<ConnectionId>, bytes: &[u8]) {
+        self.observe_since(self.now, hosts, fate, connection, bytes);
+    }
+
+    /// The same for a packet that was sent earlier. On limited links, its fate is only known at the end.
+    fn observe_since(
         &self,
+        left: Time,
         (here, there): (Owner, Owner),
         fate: Fate,
         connection: Option<ConnectionId>,
@@ -293,7 +306,7 @@ impl Network {
         let Some(recorder) = self.recorder.as_ref().filter(|_| is_known) else { return };
         let (from, to) = (self.hosts.position(here), self.hosts.position(there));
         let Fate { arrives, faulted } = fate;
-        let packet = Packet { left: self.now, from, to, arrives, faulted, connection, bytes };
+        let packet = Packet { left, from, to, arrives, faulted, connection, bytes };
         recorder.borrow_mut().observe(Observation::Packet(packet));
     }
 
@@ -386,17 +399,26 @@ impl Network {
     }
 
     /// Time of the next event; `None`: nothing is in flight.
+    #[inline]
     pub fn next_event(&self) -> Option<Time> {
-        self.events.next()
+        match (self.events.next(), self.links.next_event()) {
+            (Some(event), Some(of_links)) => Some(event.min(of_links)),
+            (event, of_links) => event.or(of_links),
+        }
     }
 
     /// Handles all events up to `now`.
     pub fn advance(&mut self, now: Time) {
         let is_checked = splay_model::invariants::are_checked();
-        while let Some((at, part)) = self.events.first()
-            && at <= now
-            && let Some(event) = self.events.take(part)
-        {
+        loop {
+            let first = self.events.first().filter(|(at, _)| *at <= now);
+            let until = first.map_or(now, |(at, _)| at);
+            if self.links.next_event().is_some_and(|at| at <= until) {
+                self.advance_links(until);
+                continue;
+            }
+            let Some((at, part)) = first else { break };
+            let Some(event) = self.events.take(part) else { break };
             if is_checked {
                 self.check_step(at);
             }
@@ -420,7 +442,7 @@ impl Network {
     #[inline]
     pub(crate) fn forget_drained(&mut self) {
         let [which] = self.reports[..] else { return };
-        if self.events.next().is_none_or(|at| at > self.now)
+        if self.next_event().is_none_or(|at| at > self.now)
             && let Some(socket) = self.get_mut(which)
             && socket.watch == Some(WatchMode::Readable)
             && !socket.readable()
@@ -432,7 +454,7 @@ impl Network {
 
     /// Whether there is nothing to report up to `now`.
     pub(crate) fn is_quiet(&self, now: Time) -> bool {
-        self.reports.is_empty() && self.answers.is_empty() && self.events.next().is_none_or(|at| at > now)
+        self.reports.is_empty() && self.answers.is_empty() && self.next_event().is_none_or(|at| at > now)
     }
 
     /// Appends the wakes since the last call. Busy owners (with the time until which they are) get theirs
@@ -487,6 +509,11 @@ impl Network {
         self.sockets.reserve(count);
     }
 
+    fn count_drop(&mut self, cause: DropCause) {
+        self.counters.drops += 1;
+        self.drops.add(cause, 1);
+    }
+
     /// Counters since the beginning.
     pub fn counters(&self) -> Counters {
         self.counters
@@ -512,8 +539,6 @@ impl Network {
             Event::Named(wake) => self.answers.push(*wake),
             Event::Depart { from, transmission } => self.leave_host(from, transmission),
             Event::DepartDatagram(datagram) => self.resume_datagram(*datagram),
-            Event::CrossLinks(packet) => self.cross_links(packet),
-            Event::DatagramTurn(here, there) => self.take_datagram_turn((here, there)),
             Event::Connection(number) | Event::ResumeConnection(_, number) => self.run_connection(number),
             Event::Retransmit { from, timer } => self.retransmit(from, timer),
             Event::Completed(completion) => self.complete_transmission(completion),

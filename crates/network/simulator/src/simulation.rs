@@ -17,7 +17,6 @@ use std::time::Duration;
 
 use splay_drivers::disk::FileUse;
 use splay_drivers::driver::Owner;
-use splay_drivers::real::thread_time;
 use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioReport, Twin};
 use splay_model::seed::Seeding;
 use splay_model::{ListError, NodeLists};
@@ -53,7 +52,7 @@ pub struct Sample {
     pub network: Counters,
     /// Remote calls made (rpc, urpc, rpcq).
     pub calls: u64,
-    /// CPU time of the simulating thread.
+    /// The modelled CPU time of all instances.
     pub processor: Duration,
 }
 
@@ -101,8 +100,6 @@ pub struct Simulation {
     etcd_requested: Rc<Cell<bool>>,
     /// A node has reached the step at which a fault begins.
     reached_fault: Rc<Cell<bool>>,
-    /// CPU time of the processes of which this one is a copy.
-    earlier_processor_time: Duration,
     /// The instance of the key store exists.
     etcd_started: bool,
     /// Virtual time of the next sample.
@@ -152,7 +149,10 @@ impl Simulation {
         let excuses = Rc::<Excuses>::default();
         let excusing = (config.excuses_deadlines && config.core.is_none()).then(|| excuses.clone());
         let reported = Box::new(move |mut report: Report| {
-            if report.instance() == Some(ETCD_INSTANCE) || is_own_check(&report, &unchecked) {
+            // The worker's own warnings have no instance either.
+            let is_of_store =
+                report.instance() == Some(ETCD_INSTANCE) && !matches!(report, Report::Warning { .. });
+            if is_of_store || is_own_check(&report, &unchecked) {
                 return;
             }
             excusing.iter().for_each(|excuses| excuses.apply(&mut report));
@@ -197,7 +197,6 @@ impl Simulation {
             has_history,
             etcd_requested,
             reached_fault,
-            earlier_processor_time: Duration::ZERO,
             etcd_started: false,
             sample_at: SAMPLE_EVERY,
             samples: Vec::new(),
@@ -356,7 +355,7 @@ impl Simulation {
             live: self.live(),
             network: counters,
             calls: self.worker.activity().load().calls,
-            processor: self.earlier_processor_time + thread_time(),
+            processor: self.worker.cpu_time(),
         }
     }
 

@@ -3,6 +3,7 @@
 mod determinism;
 mod determinism_sources;
 mod disks;
+mod emulated_links;
 mod emulation;
 mod golden;
 mod lualib;

@@ -95,13 +95,42 @@ impl ByteQueue {
 
     /// Copies the bytes at these indices.
     pub fn copy(&self, indices: Range<usize>) -> Vec<u8> {
-        let (mut skipped, mut copy) = (indices.start, Vec::new());
+        let (mut skipped, mut copy) = (indices.start, Vec::with_capacity(indices.len()));
         for piece in &self.pieces {
             let rest = piece.get(skipped..).unwrap_or_default();
             copy.extend_from_slice(&rest[..rest.len().min(indices.len() - copy.len())]);
             skipped = skipped.saturating_sub(piece.len());
         }
         copy
+    }
+}
+
+impl FromIterator<SharedBytes> for ByteQueue {
+    fn from_iter<I: IntoIterator<Item = SharedBytes>>(pieces: I) -> ByteQueue {
+        let mut queue = ByteQueue::default();
+        pieces.into_iter().for_each(|piece| queue.push(piece));
+        queue
+    }
+}
+
+/// Bytes that both queues share aren't read.
+impl PartialEq for ByteQueue {
+    fn eq(&self, other: &ByteQueue) -> bool {
+        let (mut others, mut theirs) = (other.pieces.iter(), &[][..]);
+        let mut matches = |mut ours: &[u8]| {
+            while !ours.is_empty() {
+                if theirs.is_empty() {
+                    theirs = others.next().expect("the lengths are equal");
+                }
+                let count = ours.len().min(theirs.len());
+                if ours.as_ptr() != theirs.as_ptr() && ours[..count] != theirs[..count] {
+                    return false;
+                }
+                (ours, theirs) = (&ours[count..], &theirs[count..]);
+            }
+            true
+        };
+        self.length == other.length && self.pieces.iter().all(|piece| matches(piece))
     }
 }
 

@@ -4,8 +4,9 @@
 #![forbid(unsafe_code)]
 
 pub mod byte_queue;
-pub mod fifo;
-pub mod link_queue;
+pub mod event_queue;
+pub mod links;
+pub mod packet_size;
 pub mod shared_bytes;
 pub mod tcp;
 

@@ -14,6 +14,7 @@ pub struct Columns {
     pub source: String,
     pub x_margin: String,
     pub along: String,
+    pub spread: [String; 2],
 }
 
 impl Source {
@@ -49,46 +50,52 @@ impl Chart {
             n: unique("n"),
             source: unique("source"),
             x_margin: unique("x_margin"),
+            spread: ["lowest", "highest"].map(unique),
         }
     }
 
     /// The points and their margins, with all digits.
     pub fn csv(&self) -> Vec<u8> {
-        self.csv_without(4)
+        self.csv_without(4, false)
     }
 
     /// The same with everything else that the chart shows of a point.
     pub fn tidy_csv(&self) -> Vec<u8> {
-        self.csv_without(if self.along.is_empty() { 2 } else { 0 })
+        self.csv_without(if self.along.is_empty() { 2 } else { 0 }, self.has_spread())
     }
 
-    /// Leaves out the last columns.
-    fn csv_without(&self, left_out: usize) -> Vec<u8> {
+    /// Leaves out the last columns, and can add the spread instead.
+    fn csv_without(&self, left_out: usize, adds_spread: bool) -> Vec<u8> {
         let mut writer = csv::Writer::from_writer(Vec::new());
         let first = usize::from(self.panels.len() <= 1);
-        let mut write = |cells: [String; 9]| {
+        let mut write = |cells: [String; 9], spread: [String; 2]| {
             writer
-                .write_record(&cells[first..cells.len() - left_out])
+                .write_record(
+                    cells[first..cells.len() - left_out].iter().chain(spread.iter().filter(|_| adds_spread)),
+                )
                 .expect("writing into memory does not fail");
         };
-        let Columns { panel, line, x, y, margin, n, source, x_margin, along } = self.columns();
-        write([panel, line, x, y, margin, n, source, x_margin, along]);
+        let Columns { panel, line, x, y, margin, n, source, x_margin, along, spread } = self.columns();
+        write([panel, line, x, y, margin, n, source, x_margin, along], spread);
         let optional = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
         for panel in &self.panels {
             for line in &panel.lines {
                 for point in &line.points {
                     let category = self.categories.get(point.x as usize);
-                    write([
-                        spreadsheet_text(&panel.name),
-                        spreadsheet_text(&line.name),
-                        category.map_or_else(|| point.x.to_string(), |name| spreadsheet_text(name)),
-                        point.y.to_string(),
-                        optional(point.margin),
-                        point.n.map(|n| n.to_string()).unwrap_or_default(),
-                        line.source.name().to_owned(),
-                        optional(point.x_margin),
-                        spreadsheet_text(point.label.as_deref().unwrap_or_default()),
-                    ]);
+                    write(
+                        [
+                            spreadsheet_text(&panel.name),
+                            spreadsheet_text(&line.name),
+                            category.map_or_else(|| point.x.to_string(), |name| spreadsheet_text(name)),
+                            point.y.to_string(),
+                            optional(point.margin),
+                            point.n.map(|n| n.to_string()).unwrap_or_default(),
+                            line.source.name().to_owned(),
+                            optional(point.x_margin),
+                            spreadsheet_text(point.label.as_deref().unwrap_or_default()),
+                        ],
+                        [0, 1].map(|end| optional(point.spread.map(|ends| ends[end]))),
+                    );
                 }
             }
         }

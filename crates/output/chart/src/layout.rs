@@ -5,7 +5,7 @@ use crate::axis::Scale;
 use crate::font::{widest, wrap};
 use crate::frame::Frame;
 use crate::legend::Legend;
-use crate::lines::draw_lines;
+use crate::lines::{draw_bands, draw_lines};
 use crate::number::tick_labels;
 use crate::picture::{Anchor, Picture, Stroke, TEXT_COLOUR, TextStyle};
 use crate::ticks::{TICK_SIZE, Ticks};
@@ -71,6 +71,7 @@ impl Chart {
             let top = (cell_top + heading_height).round();
             let frame = Frame { left, top, right: left + frame_width, bottom: top + frame_height, x, y };
             picture.add_text(heading, (left + frame_width / 2.0, cell_top), HEADING);
+            draw_bands(&mut picture, self, &legend, panel, &frame);
             for (&tick, label) in y_ticks.iter().zip(&y_tick_labels) {
                 let at = frame.pixel_y(tick);
                 picture.add_path(vec![(frame.left, at), (frame.right, at)], GRID);
@@ -119,7 +120,9 @@ impl Chart {
         } else {
             Scale::new(std::iter::empty(), false, false, Some((-0.5, self.categories.len() as f64 - 0.5)))
         };
-        let values = self.points().flat_map(|point| point.interval().into_iter().flatten().chain([point.y]));
+        let values = self
+            .points()
+            .flat_map(|point| point.interval().or(point.spread).into_iter().flatten().chain([point.y]));
         // Bars stand on the axis, however wide their intervals are.
         let stands_on_zero = self.style == Style::Columns && self.points().all(|point| point.y >= 0.0);
         let values = values.filter(|value| !stands_on_zero || *value >= 0.0);

@@ -199,7 +199,8 @@ impl<'a> Legend<'a> {
         let n = runs().min().zip(runs().max()).map(|(least, most)| {
             if least == most { format!("n = {most}") } else { format!("n = {least} to {most}") }
         });
-        labels.into_iter().chain(n).collect()
+        let band = self.chart.has_spread().then(|| "band: lowest to highest seed".to_owned());
+        labels.into_iter().chain(n).chain(band).collect()
     }
 
     /// Draws the entries in rows between two columns, below `top`. Returns their lower edge.

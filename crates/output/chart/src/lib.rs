@@ -36,6 +36,8 @@ pub struct Point {
     pub margin: Option<f64>,
     /// The same for `x`, if that is a mean too.
     pub x_margin: Option<f64>,
+    /// The lowest and the highest of the values behind `y`, which are drawn as a band.
+    pub spread: Option<[f64; 2]>,
     /// None of the values behind `y` is negative, so its interval is drawn only down to zero.
     pub is_non_negative: bool,
     /// Number of runs behind the mean.
@@ -162,6 +164,10 @@ impl Chart {
             lines_per_colour: 1,
             is_narrow: false,
         }
+    }
+
+    fn has_spread(&self) -> bool {
+        self.points().any(|point| point.spread.is_some_and(|[lowest, highest]| lowest < highest))
     }
 
     fn lines(&self) -> impl Iterator<Item = &Line> {

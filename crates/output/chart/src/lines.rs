@@ -21,6 +21,37 @@ const LABEL_DIRECTIONS: [Pixel; 8] =
 /// A line with more points has no room to say which of its means have fewer runs.
 const MOST_ANNOTATED_POINTS: usize = 12;
 
+/// The share of a line's colour in its band, and in the band's edges. The rest is white.
+const BAND_TINTS: (f64, f64) = (0.14, 0.45);
+
+/// Draws the spread of each line. The edges come last, so a band that another one covers can still be followed.
+pub fn draw_bands(picture: &mut Picture, chart: &Chart, legend: &Legend<'_>, panel: &Panel, frame: &Frame) {
+    let mut edges = Vec::new();
+    for line in panel.lines.iter().filter(|_| chart.has_spread()) {
+        let tint = |share: f64| {
+            legend.look(panel, line).stroke.colour.map(|part| 255 - (f64::from(255 - part) * share) as u8)
+        };
+        for piece in line.pieces().filter(|piece| piece.iter().any(|point| point.spread.is_some())) {
+            let edge = |end: usize| {
+                piece.iter().map(move |point| (point.x, point.spread.map_or(point.y, |ends| ends[end])))
+            };
+            let inside = |(x, y)| {
+                (
+                    frame.pixel_x(x).clamp(frame.left, frame.right),
+                    frame.pixel_y(y).clamp(frame.top, frame.bottom),
+                )
+            };
+            let outline = edge(0).chain(edge(1).rev()).map(inside).collect();
+            picture.shapes.push(Shape::Polygon(outline, Paint::Fill(tint(BAND_TINTS.0))));
+            for end in [0, 1] {
+                let paths = frame.visible_paths(&Vec::from_iter(edge(end).map(|(x, y)| frame.pixel(x, y))));
+                edges.extend(paths.into_iter().map(|path| (path, Stroke::solid(tint(BAND_TINTS.1), 0.7))));
+            }
+        }
+    }
+    edges.into_iter().for_each(|(path, stroke)| picture.add_path(path, stroke));
+}
+
 pub fn draw_lines(picture: &mut Picture, chart: &Chart, legend: &Legend<'_>, panel: &Panel, frame: &Frame) {
     let first_shape = picture.shapes.len();
     let most_runs = chart.points().filter_map(|point| point.n).max();

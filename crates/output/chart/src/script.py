@@ -12,6 +12,7 @@ TITLE, NOTE = "", ""
 X: dict[str, Any] = {}  # the column, and the properties of the axis
 Y: dict[str, Any] = {}
 MARGIN, X_MARGIN, LABEL = "margin", "x_margin", ""  # columns
+LOWEST, HIGHEST = "lowest", "highest"  # the columns of a band
 STOPS_AT_ZERO = False  # for the intervals
 CATEGORIES: dict[str, str] = {}
 INCHES, GRID = (6.0, 4.0), (1, 1)
@@ -49,6 +50,8 @@ def draw(axes: Any, rows: list[dict[str, str]], style: dict[str, Any]) -> Any:
     if "drawstyle" in style:  # steps rise from 0
         return axes.plot(x[:1] + x, [0.0][: len(x)] + y, **style)[0]
     if "marker" not in style:
+        if any(row.get(LOWEST) for row in rows):
+            axes.fill_between(x, column(rows, LOWEST), column(rows, HIGHEST), color=style["color"], alpha=0.15)
         has_row = [False, *map(bool, rows), False]
         is_single = [not before and not after for before, after in zip(has_row, has_row[2:])]
         return axes.plot(x, y, marker="." if any(is_single) else "", markevery=is_single or None, **style)[0]

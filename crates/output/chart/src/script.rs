@@ -56,6 +56,10 @@ impl Chart {
                 "MARGIN, X_MARGIN, LABEL = {}  # columns",
                 joined([&columns.margin, &columns.x_margin, &columns.along].map(|name| literal(name)))
             ),
+            format!(
+                "LOWEST, HIGHEST = {}  # the columns of a band",
+                joined(columns.spread.iter().map(|name| literal(name)))
+            ),
             format!("STOPS_AT_ZERO = {}  # for the intervals", if stops_at_zero { "True" } else { "False" }),
             format!("CATEGORIES = {{{}}}", joined(categories)),
             format!("INCHES, GRID = ({width:.2}, {height:.2}), ({grid_rows}, {grid_columns})"),

@@ -79,6 +79,11 @@ impl RunSink {
     }
 
     pub fn publish(&mut self, event: &Event) {
+        // Each worker warns by itself.
+        if matches!(&event.what, EventKind::Warning { text, .. } if self.state.warnings().texts().contains(text))
+        {
+            return;
+        }
         self.state.apply(event);
         self.tell_reporters(|reporter, _| reporter.on_event(event));
         if let EventKind::Violated { .. } = event.what {

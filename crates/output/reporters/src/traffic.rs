@@ -1,7 +1,8 @@
-//! traffic.csv: what each group has sent in each second, by kind.
+//! traffic.csv: what each group has sent in each second, by kind. drops.csv: what the network has dropped, by cause.
 
 use std::collections::BTreeMap;
 
+use splay_model::drops::DropCause;
 use splay_report::SentTraffic;
 use splay_report::event::{Event, EventKind};
 
@@ -13,7 +14,11 @@ pub const NAME: &str = "traffic.csv";
 
 pub const COLUMNS: &str = "seconds,group,kind,messages,bytes";
 
-/// The writer of traffic.csv. It keeps the rows until the end, because an idle worker reports a second late.
+pub const DROPS_NAME: &str = "drops.csv";
+
+pub const DROPS_COLUMNS: &str = "seconds,cause,packets";
+
+/// The writer of both files. It keeps the rows until the end, because an idle worker reports a second late.
 pub struct TrafficFile {
     results: Results,
     /// By group and kind, then by the end of the second: messages and bytes.
@@ -43,7 +48,7 @@ impl Reporter for TrafficFile {
         if run_state.job().is_some_and(|job| job.is_untyped) {
             return Ok(());
         }
-        let mut text = format!("{COLUMNS}\n");
+        let (mut text, mut drops) = (format!("{COLUMNS}\n"), format!("{DROPS_COLUMNS}\n"));
         for ((group, kind), seconds) in &mut self.counts {
             // A link that breaks takes back the latest messages, which can be those of earlier seconds.
             let mut owed = (0, 0);
@@ -53,9 +58,13 @@ impl Reporter for TrafficFile {
             }
             seconds.retain(|_, count| *count != (0, 0));
             for (second, (messages, bytes)) in seconds {
-                text += &format!("{second},{group},{kind},{messages},{bytes}\n");
+                match DropCause::of_metric(kind) {
+                    Some(cause) => drops += &format!("{second},{},{messages}\n", cause.name()),
+                    None => text += &format!("{second},{group},{kind},{messages},{bytes}\n"),
+                }
             }
         }
+        self.results.write(DROPS_NAME, drops.as_bytes())?;
         Ok(self.results.write(NAME, text.as_bytes())?)
     }
 }

@@ -16,7 +16,7 @@ pub const SERVER: &str = "192.0.2.1";
 pub const CLIENT: &str = "192.0.2.2";
 
 /// Longest time between two looks at the client's process.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Each direction of the link.
 #[derive(Debug, Clone, Copy)]
@@ -29,7 +29,7 @@ pub struct Link {
 
 /// A program in a namespace of its own.
 pub struct Host {
-    device: File,
+    pub device: File,
     pub program: Child,
 }
 

@@ -1,6 +1,8 @@
 //! Times the same exchanges over the kernel's TCP, in `splay sim` and in `splay run --topology`. It needs root.
 
+mod fans;
 mod link;
+mod star;
 
 use std::io::Read as _;
 use std::path::Path;
@@ -11,6 +13,7 @@ use anyhow::Context as _;
 
 use crate::program::{Metric, Splay};
 use crate::report::Table;
+pub use fans::fans;
 use link::{CLIENT, Host, Link, SERVER};
 
 /// The exchanges, with the kernel's times. The tests of the simulator compare with them.

@@ -10,8 +10,10 @@ use splay_common::interrupt::Interrupt;
 use splay_common::program_files::read_program;
 use splay_common::shipped::program;
 use splay_engines::input::run_args::{OutputArgs, ResultsArgs};
+use splay_engines::sim::release::has_earlier_links;
 use splay_model::access::ACCESS_VARIABLE;
 use splay_model::quantity::positive_duration;
+use splay_model::queues::Queues;
 use splay_protocol::api::{Health, Submit, Submitted};
 use splay_runtime::program::Program;
 
@@ -159,6 +161,13 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     {
         return Err(Failure::Usage(
             "this controller would ignore access links, NAT, one-way links and loss within a site; they need release 0.5.0".into(),
+        ));
+    }
+    if !Queues::of_environment(&request.submission.environment).map_err(Failure::Usage)?.is_default()
+        && has_earlier_links(&client.get::<Health>("/health")?.version)
+    {
+        return Err(Failure::Usage(
+            "--queue and --queueing need a controller of release 0.6.0 or later".into(),
         ));
     }
     let submit = Submit {

@@ -15,7 +15,7 @@ const ALTERNATIVES: &[(&[&str], &[&str])] = &[
     (&["output", "out", "results"], &["runs", "output"]),
     (&["threads", "cores", "cpus"], &["workers"]),
     (&["list", "list-length"], &["list-size"]),
-    (&["bandwidth", "loss", "queue"], &["topology"]),
+    (&["bandwidth", "loss"], &["topology"]),
 ];
 
 /// Messages of the standard library about numbers, and plain ones.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use splay_engines::input::churn::Origin;
 use splay_engines::spec::{RELEASE, RunSpec};
+use splay_model::queues::Queues;
 use splay_model::seed::Seed;
 use splay_reporters::check_results::DEFAULT_CHECK_TIME;
 
@@ -47,6 +48,7 @@ pub fn of_job(
         machines: Some(controller.to_owned()),
         topology: request.topology.clone(),
         topology_places: job.topology_places,
+        queues: Queues::of_environment(&job.environment).unwrap_or_default(),
         // Each machine chooses its own ports and workers.
         first_port: 0,
         workers: 0,

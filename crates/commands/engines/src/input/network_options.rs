@@ -9,6 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splay_common::failure::Failure;
 use splay_model::groups::Groups;
 use splay_model::quantity::{check_delay_unit, duration, rate, share};
+use splay_model::queues::Queues;
 use splay_model::seed::Seed;
 use splay_model::topology::access_links;
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
@@ -41,6 +42,25 @@ enum Queueing {
     Fair,
     /// All flows share one queue, so a bulk transfer delays the others
     Fifo,
+}
+
+// The options that `sim` and `run` share.
+#[derive(Debug, Clone, PartialEq, Args, Serialize, Deserialize)]
+pub struct QueueOptions {
+    /// Queue length, in packets, at each bandwidth-limited link [default: 100], or 1000 for TCP and fifo.
+    #[arg(long, value_name = "PACKETS", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(help_heading = "Network", hide_short_help = true)]
+    queue: Option<u32>,
+    /// Queueing discipline at bandwidth-limited links [default: fair].
+    #[arg(long, value_name = "ORDER", value_enum, help_heading = "Network", hide_short_help = true)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    queueing: Option<Queueing>,
+}
+
+impl QueueOptions {
+    pub fn queues(&self) -> Queues {
+        Queues { packets: self.queue, is_fifo: self.queueing == Some(Queueing::Fifo) }
+    }
 }
 
 /// The value of `--latency`.
@@ -119,14 +139,9 @@ pub struct NetworkOptions {
     #[arg(long, value_name = "RATE", value_parser = |text: &str| OptionValue::read(text, rate))]
     #[arg(help_heading = "Network")]
     bandwidth: Option<OptionValue<u64>>,
-    /// Queue length, in packets, at each bandwidth-limited link [default: 100], or 1000 for TCP and fifo.
-    #[arg(long, value_name = "PACKETS", value_parser = clap::value_parser!(u32).range(1..))]
-    #[arg(help_heading = "Network", hide_short_help = true)]
-    queue: Option<u32>,
-    /// Queueing discipline at bandwidth-limited links [default: fair].
-    #[arg(long, value_name = "ORDER", value_enum, help_heading = "Network", hide_short_help = true)]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    queueing: Option<Queueing>,
+    #[command(flatten)]
+    #[serde(flatten)]
+    queues: QueueOptions,
     /// TCP model to simulate [default: linux].
     #[arg(long, value_name = "MODEL", value_enum, help_heading = "Network", hide_short_help = true)]
     tcp: Option<Tcp>,
@@ -223,8 +238,8 @@ impl NetworkOptions {
             ("--loss", text(&self.loss)),
             ("--duplicate", text(&self.duplicate)),
             ("--bandwidth", text(&self.bandwidth)),
-            ("--queue", self.queue.map(|packets| packets.to_string())),
-            ("--queueing", word(self.queueing)),
+            ("--queue", self.queues.queue.map(|packets| packets.to_string())),
+            ("--queueing", word(self.queues.queueing)),
             ("--tcp", word(self.tcp)),
         ];
         all.into_iter().filter_map(|(name, text)| Some((name, text?))).collect()
@@ -250,7 +265,7 @@ impl NetworkOptions {
             None | Some(Tcp::Linux) => TcpModel::Linux,
             Some(Tcp::Ideal | Tcp::Earlier) => TcpModel::Ideal,
         };
-        let is_fifo = self.queueing == Some(Queueing::Fifo);
+        let Queues { packets: queue_packets, is_fifo } = self.queues.queues();
         if is_fifo && tcp == TcpModel::Ideal {
             return Err(Failure::Usage(
                 "--queueing fifo needs --tcp linux: ideal connections fill no queue".into(),
@@ -261,7 +276,7 @@ impl NetworkOptions {
             _ => None,
         };
         let access = access_links(nodes, groups, placed, bandwidth);
-        let more = (jitter, loss, duplicate, bandwidth, self.queue, is_fifo || !access.is_empty());
+        let more = (jitter, loss, duplicate, bandwidth, queue_packets, is_fifo || !access.is_empty());
         if let (DelaySource::AllPairs(Latency::Constant(latency)), (None, None, None, None, None, false)) =
             (&base, more)
         {
@@ -274,7 +289,7 @@ impl NetworkOptions {
             duplicate: duplicate.unwrap_or_default(),
             bandwidth_bps: bandwidth,
             access,
-            queue_packets: self.queue,
+            queue_packets,
             is_fifo,
             sites,
             ..ModelConfig::new(base)

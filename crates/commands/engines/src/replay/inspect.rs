@@ -90,7 +90,7 @@ pub fn flight(simulation: &mut Simulation, instance: Option<u32>) -> Vec<String>
     let line = |packet: &PacketView| {
         let end = |at: Option<std::net::SocketAddr>| at.map_or("?".to_owned(), |at| at.to_string());
         let bytes = if packet.bytes.is_empty() { String::new() } else { payload(&packet.bytes) };
-        let at = seconds(Duration::from_nanos(packet.at));
+        let at = packet.at.map_or("on limited links".to_owned(), |at| seconds(Duration::from_nanos(at)));
         format!("{at:>16} {:<11} {} > {} {bytes}", packet.what, end(packet.from), end(packet.to))
     };
     packets.iter().filter(concerns).map(line).collect()

@@ -10,10 +10,10 @@ use splay_common::failure::{Failure, print_status};
 use splay_common::temporary::TemporaryFolder;
 use splay_runtime::host::Report;
 use splay_runtime::program::Program;
-use splay_simulator::Simulation;
 use splay_simulator::recording::difference::Difference;
 use splay_simulator::recording::{EntryKind, Reader, Recorder};
 use splay_simulator::simulation::Progress;
+use splay_simulator::{NetworkConfig, Simulation, TcpModel};
 
 use super::ReplayArgs;
 use super::restore::restore;
@@ -55,6 +55,11 @@ impl Setup {
         if header.version != RELEASE {
             let model = if release::has_earlier_model(&header.version) {
                 ", so it runs with --tcp ideal"
+            } else if release::has_earlier_links(&header.version)
+                && let network @ NetworkConfig { tcp: TcpModel::Linux, .. } = options::network(&spec)?
+                && options::limits_bandwidth(&network, &options::scenario(&spec)?)
+            {
+                ", whose times on bandwidth-limited links were wrong, so only that release repeats it exactly"
             } else {
                 ""
             };

@@ -12,6 +12,7 @@ use splay_model::seed::Seed;
 use splay_model::topology::Generator;
 use splay_protocol::submission::PlaceOrder;
 
+use crate::input::network_options::QueueOptions;
 use crate::input::run_args::{InstanceArgs, OutputArgs, ResultsArgs, SeedingArgs};
 use crate::input::scenario::{ScenarioArgs, initial_instances};
 
@@ -110,6 +111,8 @@ pub struct RunArgs {
     #[arg(long, value_name = "ORDER", default_value = "ordered", requires = "topology")]
     #[arg(help_heading = "Network", hide_short_help = true)]
     pub topology_places: PlaceKind,
+    #[command(flatten)]
+    pub queues: QueueOptions,
     /// Turn LuaJIT's compiler on or off.
     ///
     /// With the compiler off, instances also collect garbage eagerly and fill node lists on demand, as they

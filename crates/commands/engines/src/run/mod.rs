@@ -181,7 +181,7 @@ fn traffic(
     let placed = spec.topology.as_ref().map(|name| place_instances(name, spec, folder)).transpose()?;
     let network = EmulatedNetwork::of_job(placed, &spec.groups, nodes, 1, spec.seed);
     let network = if faults { Some(EmulatedNetwork::faulty(network, nodes, 1, spec.seed)) } else { network };
-    Ok(network.map(|network| Arc::new(JobTraffic::new(0, 0, Some(network)))))
+    Ok(network.map(|network| Arc::new(JobTraffic::new(0, 0, Some(network.with_queues(spec.queues))))))
 }
 
 /// Returns a topology and the site of each instance, and stores both in the results.

@@ -49,6 +49,7 @@ impl RunSpec {
             sandbox: args.instance.sandbox,
             topology: args.topology.clone().or_else(|| args.topology_of_latency.clone()),
             topology_places,
+            queues: args.queues.queues(),
             workers: args.workers.unwrap_or(cores() as u32).min(instances),
             jit: match args.jit {
                 Jit::On => true,
@@ -104,6 +105,8 @@ impl RunSpec {
                 own.push(("--topology-places", "shuffled".to_owned()));
             }
         }
+        own.extend(self.queues.packets.map(|packets| ("--queue", packets.to_string())));
+        own.extend(self.queues.is_fifo.then(|| ("--queueing", "fifo".to_owned())));
         self.words("run", own)
     }
 }
@@ -129,7 +132,7 @@ mod tests {
     fn command_line_replays_itself() {
         let all = "dir/app.lua -n 5 --list-type random --list-size 3 --for 1m30s --seed 7 --sandbox \
             --workers 2 --jit off --slice 500ms --memory 64MB --topology star:latency=5ms \
-            --topology-places shuffled --plot ring --check-time 1m -- -x it's";
+            --topology-places shuffled --queue 7 --queueing fifo --plot ring --check-time 1m -- -x it's";
         let all: Vec<&str> = all.split(' ').collect();
         let first = resolve(&all).unwrap();
         let words: Vec<&str> = first.command_line[2..].iter().map(String::as_str).collect();

@@ -31,7 +31,7 @@ use task::SimTask;
 pub fn check(args: &SimArgs) -> Result<(), Failure> {
     args.world.network.check_units()?;
     let spec = RunSpec::simulated(args)?;
-    options::warn_of_unused_queues(&options::network(&spec)?, &options::scenario(&spec)?);
+    options::warn_about_queues(&options::network(&spec)?, &options::scenario(&spec)?);
     Ok(())
 }
 

@@ -10,15 +10,14 @@ use splay_model::groups::{Group, Groups};
 use splay_model::quantity::duration_text;
 use splay_model::scenario::ScenarioConfig;
 use splay_model::script::Script;
-use splay_model::topology::{Link, Topology};
 use splay_protocol::submission::PlaceOrder;
 use splay_reporters::warnings::warn;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;
-use splay_simulator::model::DelaySource;
+use splay_simulator::model::{DelaySource, ModelConfig};
 use splay_simulator::simulation::choices::Move;
 use splay_simulator::simulation::{MAX_INSTANCES, Modes, SimulationConfig};
-use splay_simulator::{NetworkConfig, simulation};
+use splay_simulator::{NetworkConfig, TcpModel, simulation};
 
 use super::args::{LuaStates, SimArgs, WorldArgs};
 use super::folders::InstanceFolders;
@@ -112,6 +111,7 @@ impl RunSpec {
             sandbox: world.instance.sandbox,
             topology: None,
             topology_places: PlaceOrder::Ordered,
+            queues: Default::default(),
             workers: 1,
             jit: world.jit,
             slice: Some(simulation::SLICE),
@@ -288,21 +288,31 @@ pub fn configuration(
     })
 }
 
-/// Warns of options for queues in a network that has none.
-pub fn warn_of_unused_queues(network: &NetworkConfig, scenario: &Scenario) {
-    let Some(model) = network.model.as_ref().filter(|model| model.is_fifo || model.queue_packets.is_some())
-    else {
-        return;
+/// Whether any link, node or fault limits the bandwidth.
+pub fn limits_bandwidth(network: &NetworkConfig, scenario: &Scenario) -> bool {
+    let has_limits = |model: &ModelConfig| {
+        model.limits_hosts()
+            || matches!(&model.base, DelaySource::Topology(topology) if topology.limits_bandwidth())
     };
-    let has_rate = |link: &Link| link.bandwidth_bps.is_some();
-    let in_topology = matches!(&model.base, DelaySource::Topology(topology)
-        if matches!(&**topology, Topology::Graph(graph) if graph.links().iter().any(has_rate)));
     let mut rules = scenario.faults().into_iter().flat_map(|script| &script.faults);
-    if !model.limits_hosts() && !in_topology && !rules.any(|rule| matches!(rule.fault, Fault::Bandwidth(..)))
-    {
-        static ONCE: Once = Once::new();
-        ONCE.call_once(|| warn("no link has a bandwidth, so no packet waits in a queue; add --bandwidth"));
-    }
+    network.model.as_ref().is_some_and(has_limits)
+        || rules.any(|rule| matches!(rule.fault, Fault::Bandwidth(..)))
+}
+
+/// Warns of options for queues in a network that has none, and of a model that gets them wrong.
+pub fn warn_about_queues(network: &NetworkConfig, scenario: &Scenario) {
+    static ONCE: Once = Once::new();
+    let sets_queues =
+        network.model.as_ref().is_some_and(|model| model.is_fifo || model.queue_packets.is_some());
+    let text = match limits_bandwidth(network, scenario) {
+        false if sets_queues => "no link has a bandwidth, so no packet waits in a queue; add --bandwidth",
+        true if network.tcp == TcpModel::Ideal => {
+            "with --tcp ideal, a packet occupies its whole path as soon as it's sent, so times on a busy downlink or shared \
+             link can be several times off; use the default model to measure them"
+        }
+        _ => return,
+    };
+    ONCE.call_once(|| warn(text));
 }
 
 #[cfg(test)]

@@ -8,8 +8,18 @@ pub const EARLIER_NETWORK: &str = "--tcp=earlier";
 
 /// Whether the release with this version had another model.
 pub fn has_earlier_model(version: &str) -> bool {
+    is_before(version, FIRST_WITH_PRESENT_MODEL)
+}
+
+/// Whether the release with this version let a packet reserve its whole path when it was sent. Those releases also put the
+/// simulator's own CPU time into counters.csv, and didn't count drops by cause.
+pub fn has_earlier_links(version: &str) -> bool {
+    is_before(version, [0, 6])
+}
+
+fn is_before(version: &str, release: [u32; 2]) -> bool {
     let numbers: Vec<u32> = version.split('.').map_while(|number| number.parse().ok()).collect();
-    numbers.get(..2).is_some_and(|numbers| numbers < &FIRST_WITH_PRESENT_MODEL[..])
+    numbers.get(..2).is_some_and(|numbers| numbers < &release[..])
 }
 
 /// Whether the release with this version compiled programs to other bytecode, so that their hashes say nothing about a change.

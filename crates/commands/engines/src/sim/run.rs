@@ -59,7 +59,7 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     let scenario = options::scenario(spec)?;
     scenario.warn();
     options::warn_of_disk_faults(spec, scenario.faults(), false);
-    options::warn_of_unused_queues(&network, &scenario);
+    options::warn_about_queues(&network, &scenario);
     let head = task.page.as_ref().map(|_| spec.page_head()).transpose()?;
     let (mut recorder, recording) = match &task.record {
         Some(path) => {

@@ -19,7 +19,9 @@ impl Report<'_> {
         let mut counters: Vec<&str> = counters.keys().map(String::as_str).collect();
         if traffic::is_counted(&self.store.run(&first.id)) {
             let of_engine = self.metric_names().into_iter().filter_map(metrics::without_prefix);
-            counters.extend(of_engine.filter(|name| traffic::is_traffic(name) && name.contains(['/', ':'])));
+            counters.extend(of_engine.filter(|name| {
+                traffic::is_traffic(name) && name.contains(['/', ':']) || crate::drops::is_drops(name)
+            }));
         }
         let plots = self.experiment.plots.iter().flat_map(Plot::parts);
         let of_plots =

@@ -28,6 +28,18 @@ pub fn over_runs(runs: impl Iterator<Item = Values>, x: impl Fn(i64) -> f64) -> 
     grouped(runs.flatten()).into_iter().filter_map(point).collect()
 }
 
+/// The same with the lowest and the highest run instead of a confidence interval, which would hide that some runs collapse
+/// while others don't.
+pub fn with_spread(runs: impl Iterator<Item = Values>, x: impl Fn(i64) -> f64) -> Vec<Point> {
+    let point = |(number, mut values): (i64, Vec<f64>)| {
+        let mean = mean_point(x(number), Estimate::of(&values)?);
+        values.sort_by(f64::total_cmp);
+        let spread = if let [lowest, .., highest] = values[..] { Some([lowest, highest]) } else { None };
+        Some(Point { margin: None, spread, ..mean })
+    };
+    grouped(runs.flatten()).into_iter().filter_map(point).collect()
+}
+
 /// The points of the levels that have one. A level without one is a gap.
 pub fn with_gaps(points: impl Iterator<Item = Option<Point>>) -> Vec<Point> {
     let mut is_missing = false;

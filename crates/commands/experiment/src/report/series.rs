@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use splay_chart::{Chart, ChartAxis, Line, Panel, Source, Style, data_unit};
 use splay_common::failure::Failure;
+use splay_engines::sim::release::has_earlier_links;
 
 use super::view::View;
 use super::{Report, references};
@@ -13,6 +14,7 @@ use crate::decimal::product;
 use crate::evaluation::evaluate_again;
 use crate::metrics::{self, LIVE, Series};
 use crate::plot::{Axis, Plot, PlotKind, Size};
+use crate::row::RunRecord;
 use crate::traffic;
 
 /// The axis of a CDF over nodes ends just above 1, so that it's obvious when a curve falls short.
@@ -197,6 +199,12 @@ impl View<'_> {
             lines.filter(|line| line.points.is_empty() && !line.name.is_empty() && plot.metrics().is_empty())
         {
             warnings.push(format!("the line `{}` has no sample", line.name));
+        }
+        let has_host_time = |run: &&RunRecord| run.recording.is_some() && has_earlier_links(&run.version);
+        if self.series == Some(Series::Counter("cpu_seconds")) && self.records.iter().any(has_host_time) {
+            warnings.push(
+                "in runs from before release 0.6.0, `cpu_seconds` is the simulator's own CPU time".to_owned(),
+            );
         }
         warnings.extend(self.incomplete_means(chart));
         warnings

@@ -17,7 +17,7 @@ use crate::metrics::{self, LIVE, Sample, Series};
 use crate::plot::{Plot, PlotKind};
 use crate::row::RunRecord;
 use crate::statistic::Statistic;
-use crate::traffic;
+use crate::{drops, traffic};
 
 /// Most intervals of a run for which a plot counts samples. Each takes memory, also an empty one.
 const MAX_INTERVALS: i64 = 1_000_000;
@@ -143,6 +143,7 @@ impl<'a> View<'a> {
             point.x = product(point.x, x_times);
             point.y = product(point.y, y_axis.times);
             point.x_margin = point.x_margin.map(|margin| margin * x_times);
+            point.spread = point.spread.map(|ends| ends.map(|y| product(y, y_axis.times)));
             point.margin = point.margin.map(|margin| margin * y_axis.times);
         }
         Ok(points)
@@ -200,6 +201,16 @@ impl<'a> View<'a> {
             Series::Samples(measure, statistic) => {
                 intervals.of_samples(&self.samples(record, measure), statistic, duration_of(record))
             }
+            Series::Traffic(name) | Series::Counter(name)
+                if drops::is_drops(name) && record.figures.contains_key("engine.drops") =>
+            {
+                intervals.of_seconds(&drops::by_second(
+                    &self.report.store.run(&record.id),
+                    name,
+                    duration_of(record),
+                ))
+            }
+            Series::Traffic(name) if drops::is_drops(name) => Default::default(),
             Series::Traffic(name) => intervals.of_seconds(&traffic::by_second(
                 &self.report.store.run(&record.id),
                 name,
@@ -216,11 +227,11 @@ impl<'a> View<'a> {
                 }
             }
         };
-        let mut points = over_runs(records.iter().map(of_run), |number| intervals.seconds(number));
+        let mut points = points::with_spread(records.iter().map(of_run), |number| intervals.seconds(number));
         if matches!(series, Series::Samples(..)) {
             points::mark_pauses(&mut points);
         }
-        Ok(points.into_iter().map(|point| Point { margin: None, ..point }).collect())
+        Ok(points)
     }
 
     /// The points that `compute` makes of the samples of all runs together.

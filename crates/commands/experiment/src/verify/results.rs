@@ -2,6 +2,7 @@
 
 use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
 use splay_common::program_files::read_file;
+use splay_engines::sim::release::has_earlier_links;
 
 use super::archived::Archived;
 use super::{Cause, are_same};
@@ -70,7 +71,12 @@ impl Archived {
         }
         let mut comparisons = Vec::new();
         for (at, plot) in loaded.experiment.plots.iter().enumerate() {
-            let (chart, comparison) = report.picture(plot)?;
+            let (mut chart, comparison) = report.picture(plot)?;
+            if has_earlier_links(&index.packed_by) {
+                // Those releases didn't show the spread between seeds either.
+                let lines = chart.panels.iter_mut().flat_map(|panel| &mut panel.lines);
+                lines.flat_map(|line| &mut line.points).for_each(|point| point.spread = None);
+            }
             comparisons.push(comparison);
             let picture = chart.draw();
             for (ending, bytes) in [("svg", picture.svg().into_bytes()), ("pdf", picture.pdf())] {

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use splay_engines::sim::release::has_earlier_links;
 use splay_reporters::results::read_json;
 use splay_reporters::traffic;
 
 use super::archived::Archived;
 use super::{Cause, are_same};
+use crate::drops::is_drops;
 use crate::loaded::Loaded;
 use crate::metrics::{self, OF_ENGINE};
 use crate::parts;
@@ -63,9 +65,13 @@ impl Archived {
         let is_of_kind = |name: &str| name.contains("messages:") || name.contains("bytes:");
         let instances = read_json(&loaded.store.run(&now.id).join("summary.json"))["instances"].as_f64();
         let had_nodes_down = now.figures.get("engine.live").copied() != instances;
+        let has_drops = !has_earlier_links(self.release(id));
         let is_comparable = |name: &&str| {
             // Releases with the earlier model did not count messages by kind.
-            let is_uncounted = self.has_earlier_model(id) && is_of_kind(name);
+            let is_uncounted = self.has_earlier_model(id) && is_of_kind(name)
+                || !has_drops
+                    && !then.contains_key(name)
+                    && is_drops(name.trim_start_matches(metrics::ENGINE));
             // Earlier definitions have fewer metrics, and give a shared name to that of the engine.
             let is_shared = OF_ENGINE.contains(name) && now.figures.contains_key(&format!("{name}.count"));
             // Release 0.1.0 computed other medians.
@@ -97,7 +103,9 @@ impl Archived {
         ignored.extend((!has_sites).then_some("site"));
         let differs = |name: &&&str| {
             let rows = |folder: PathBuf| parts::repeated_rows(&folder, name, &ignored);
-            let is_archived = self.index.is_some() && (is_present || **name != traffic::NAME);
+            let is_archived = self.index.is_some()
+                && (is_present || **name != traffic::NAME)
+                && (has_drops || **name != traffic::DROPS_NAME);
             is_archived && rows(parts.run(id)) != rows(loaded.store.run(&now.id))
         };
         parts::REPEATED.iter().find(differs).map(|name| format!("other rows in {name}.gz"))

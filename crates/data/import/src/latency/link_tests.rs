@@ -86,8 +86,11 @@ fn links_have_bandwidth_loss_and_directions() {
          a,b,10,100,10,1\nb,a,30,20,0,1\nb,c,5,,0.5,1\nc,c,2,,25,1\n",
     );
     let [there, back] = [read.path(0, 2), read.path(2, 0)];
-    assert_eq!((read.micros(0, 2), there.links[0].1, there.links.len()), (15_000, 100_000_000, 1));
-    assert_eq!((read.micros(2, 0), back.links[0].1), (35_000, 20_000_000));
+    assert_eq!(
+        (read.micros(0, 2), there.links[0].bits_per_second, there.links.len()),
+        (15_000, 100_000_000, 1)
+    );
+    assert_eq!((read.micros(2, 0), back.links[0].bits_per_second), (35_000, 20_000_000));
     assert!((there.loss - (1.0 - 0.9 * 0.995)).abs() < 1e-12 && (back.loss - 0.005).abs() < 1e-12);
     assert_eq!((read.micros(2, 2), read.topology.loss_within(2)), (2000, 0.25));
     assert!(read.note.ends_with("1 row used in both directions; not used: `jitter`"), "{}", read.note);

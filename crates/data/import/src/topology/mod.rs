@@ -1,6 +1,7 @@
 //! Recognizes the format of a topology file, and passes it to its reader.
 
 mod brite;
+mod edge_list;
 mod gml;
 mod graphml;
 
@@ -36,6 +37,10 @@ pub fn read(
         brite::parse(text)?.interpret(warnings)?
     } else if let Some(name) = other_format(start) {
         return Err(TopologyError::new(None, "file", format!("is {name}. {FORMATS}")));
+    } else if edge_list::is_edge_list(start) {
+        let (graph, notes) = edge_list::parse(text)?.interpret(warnings)?;
+        let form = "a NetworkX edge list, in which a lone `weight` is a one-way latency in ms".to_owned();
+        (graph, [form].into_iter().chain(notes).collect())
     } else {
         let (topology, note) = latency::read(text, file, options, warnings)?;
         return Ok((topology, Some(note)));

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 pub use generate::{Generator, Link as LinkQuality, REGIONS, Shape, region_rtt_ms};
 pub use matrix::Matrix;
-pub use paths::{DEFAULT_QUEUE_PACKETS, NetworkPath, PathTable};
+pub use paths::{NetworkPath, PathLink, PathTable};
 pub use routes::{Route, Routes};
 pub use sharing::{LinkLoad, shared};
 pub use sites::{Pins, SITES_VARIABLE, access_links};
@@ -366,6 +366,13 @@ impl Topology {
                 Err(format!("the topology has no site `{name}`; {hint}"))
             }
         }
+    }
+
+    /// Whether any link or host has a bandwidth.
+    pub fn limits_bandwidth(&self) -> bool {
+        let Topology::Graph(graph) = self else { return false };
+        graph.links().iter().any(|link| link.bandwidth_bps.is_some())
+            || (0..self.sites()).any(|site| self.host_bandwidth(site) != [None; 2])
     }
 
     /// The latency between two instances at a site; zero if the topology has none.

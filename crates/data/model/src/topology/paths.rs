@@ -2,13 +2,61 @@
 //!
 //! Of two paths with equal latency, packets take the one that the graph's [`TieBreak`](super::TieBreak) selects.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Routes, Topology};
+use super::{Graph, Routes, Topology};
 
-/// Datagrams that a limited link queues, where neither the topology nor an option says how many.
-pub const DEFAULT_QUEUE_PACKETS: u32 = 100;
+/// A link with limited capacity, and its place on a path.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct PathLink {
+    /// Its number in the graph.
+    pub number: u32,
+    pub bits_per_second: u64,
+    pub queue_packets: Option<u32>,
+    /// It's the sender's access link, so packets pass it before they meet faults.
+    pub is_uplink: bool,
+    /// The latency from the start of this link to the end of the path.
+    pub latency_left: Duration,
+    /// The probability that a packet is lost before it gets here.
+    pub lost_before: f64,
+}
+
+impl PathLink {
+    /// Describes a link by itself. Returns `None` if it's unlimited.
+    fn new(graph: &Graph, number: u32, is_uplink: bool) -> Option<PathLink> {
+        let link = &graph.links()[number as usize];
+        let (bits_per_second, queue_packets) = (link.bandwidth_bps?, link.queue_packets);
+        Some(PathLink {
+            number,
+            bits_per_second,
+            queue_packets,
+            is_uplink,
+            latency_left: link.latency,
+            lost_before: 0.0,
+        })
+    }
+}
+
+/// See [`PathTable::access_links`].
+fn find_access_links(graph: &Graph) -> Vec<Option<[u32; 2]>> {
+    let mut of_sites: BTreeMap<u32, [Vec<u32>; 2]> =
+        graph.sites().iter().map(|vertex| (*vertex, Default::default())).collect();
+    for (number, link) in (0..).zip(graph.links()) {
+        for (direction, vertex) in [link.from, link.to].iter().enumerate() {
+            if let Some(links) = of_sites.get_mut(vertex) {
+                links[direction].push(number);
+            }
+        }
+    }
+    let find = |vertex: &u32| {
+        let [&[up], &[down]] = of_sites[vertex].each_ref().map(Vec::as_slice) else { return None };
+        let router = graph.links()[up as usize].to;
+        (router == graph.links()[down as usize].from && !of_sites.contains_key(&router)).then_some([up, down])
+    };
+    graph.sites().iter().map(find).collect()
+}
 
 /// The path from one site to another, in one direction.
 #[derive(Debug, Clone, PartialEq)]
@@ -17,9 +65,9 @@ pub struct NetworkPath {
     pub latency: Duration,
     /// Probability from 0 to 1 that a packet is lost.
     pub loss: f64,
-    /// Links with limited capacity: number in the graph, and bits per second.
-    pub links: Vec<(u32, u64)>,
-    /// Datagrams that the narrowest link queues; `None`: [`DEFAULT_QUEUE_PACKETS`].
+    /// Links with limited capacity, from the sender on.
+    pub links: Vec<PathLink>,
+    /// Datagrams that the narrowest link queues, if it sets a number.
     pub queue_packets: Option<u32>,
 }
 
@@ -43,6 +91,8 @@ impl NetworkPath {
 pub struct PathTable {
     topology: Arc<Topology>,
     routes: Option<Routes>,
+    /// By site; empty for a matrix.
+    access_links: Vec<Option<[u32; 2]>>,
 }
 
 impl PathTable {
@@ -52,7 +102,16 @@ impl PathTable {
             Topology::Graph(graph) => Some(Routes::new(graph.clone())),
             Topology::Matrix(_) => None,
         };
-        PathTable { topology, routes }
+        let access_links = routes.as_ref().map_or(Vec::new(), |routes| find_access_links(routes.graph()));
+        PathTable { topology, routes, access_links }
+    }
+
+    /// A site's limited uplink and downlink, if its only connection leads to a router, like a spoke of a star.
+    pub fn access_links(&self, site: usize) -> [Option<PathLink>; 2] {
+        let link = |direction: usize| {
+            PathLink::new(self.routes.as_ref()?.graph(), self.access_links[site]?[direction], direction == 0)
+        };
+        [link(0), link(1)]
     }
 
     /// Number of sites.
@@ -76,11 +135,17 @@ impl PathTable {
             let latency = matrix.latency(from, to);
             return NetworkPath { latency, loss: 0.0, links: Vec::new(), queue_packets: None };
         };
-        let sites = routes.graph().sites();
+        let (sites, uplink) = (routes.graph().sites(), self.access_links[from].map(|[up, _]| up));
         let (from, to) = (sites[from], sites[to]);
         let Some(route) = routes.route(from, to) else { return NetworkPath::UNREACHABLE };
-        let rate = |link: &u32| routes.graph().links()[*link as usize].bandwidth_bps;
-        let links = route.links.iter().filter_map(|link| Some((*link, rate(link)?))).collect();
+        let (mut links, mut latency_left, mut passes) = (Vec::new(), route.latency, 1.0);
+        for &number in &route.links {
+            let limited = PathLink::new(routes.graph(), number, uplink == Some(number));
+            links.extend(limited.map(|link| PathLink { latency_left, lost_before: 1.0 - passes, ..link }));
+            let link = &routes.graph().links()[number as usize];
+            latency_left = latency_left.saturating_sub(link.latency);
+            passes *= 1.0 - link.loss;
+        }
         NetworkPath { latency: route.latency, loss: route.loss, links, queue_packets: route.queue_packets }
     }
 }
@@ -103,7 +168,7 @@ mod tests {
         let path = paths.between(0, 1);
         assert_eq!(path.latency, Duration::from_millis(25));
         assert!((path.loss - 0.19).abs() < 1e-9, "{}", path.loss);
-        let rates: Vec<u64> = path.links.iter().map(|(_, rate)| *rate).collect();
+        let rates: Vec<u64> = path.links.iter().map(|link| link.bits_per_second).collect();
         assert_eq!((rates, path.queue_packets), (vec![1_024_000, 512_000], Some(10)));
         assert!(paths.between(1, 1).is_direct());
         assert_eq!(paths.between(1, 0).latency, path.latency);

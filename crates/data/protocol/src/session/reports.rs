@@ -128,7 +128,8 @@ pub struct SplaydInfo {
     /// The latest [`super::JobOrder::seeding`] that it knows; 0: it ignores the field.
     #[serde(default)]
     pub seeding: u8,
-    /// 1: it emulates what [`splay_model::access::ACCESS_VARIABLE`] stands for.
+    /// 1: it emulates what [`splay_model::access::ACCESS_VARIABLE`] stands for. 2: it also follows
+    /// [`splay_model::access::OWN_LINKS_VARIABLE`] and the settings of queues.
     #[serde(default, skip_serializing_if = "super::orders::is_zero")]
     pub access: u8,
     /// 1: it applies [`super::JobOrder::faults`].

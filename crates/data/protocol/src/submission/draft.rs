@@ -5,6 +5,7 @@ use std::str::FromStr;
 use splay_model::ListType;
 use splay_model::groups::Group;
 use splay_model::quantity::{duration, positive_duration, size, size_limit};
+use splay_model::queues::{DISCIPLINE_VARIABLE, PACKETS_VARIABLE, Queues};
 use splay_model::script::is_script_text;
 use splay_model::topology::Generator;
 
@@ -182,6 +183,11 @@ impl Draft {
                 self.topology_file = (!is_text).then(|| value.to_owned());
             }
             "latency" => (asked.topology, self.topology_file) = (None, Some(Generator::of_latency(value)?)),
+            name @ ("queue" | "queueing") => {
+                let variable = if name == "queue" { PACKETS_VARIABLE } else { DISCIPLINE_VARIABLE };
+                asked.environment.insert(variable.to_owned(), value.to_owned());
+                Queues::of_environment(&asked.environment)?;
+            }
             "topology_places" => {
                 asked.topology_places = match value.to_ascii_lowercase().as_str() {
                     "ordered" => PlaceOrder::Ordered,

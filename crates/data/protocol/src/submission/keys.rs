@@ -161,6 +161,20 @@ pub const KEYS: &[Key] = &[
         "ORDER",
         "Assign instances to sites in order (ordered), or randomly using the seed (shuffled) [default: ordered]",
     ),
+    one(
+        NETWORK,
+        "queue",
+        "queue",
+        "PACKETS",
+        "Queue length at each bandwidth-limited link [default: 100], or 1000 for TCP and fifo",
+    ),
+    one(
+        NETWORK,
+        "queueing",
+        "queueing",
+        "ORDER",
+        "Queueing discipline at bandwidth-limited links: fair or fifo [default: fair]",
+    ),
     old(
         one(NETWORK, "ports", "ports", "N", "Give each instance N consecutive ports [default: 1]"),
         &["network_nb_ports"],

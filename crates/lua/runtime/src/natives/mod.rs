@@ -78,6 +78,7 @@ const MODULES: &[NativeModule] = &[
     lists::MODULE,
     measure::MODULE,
     messages::MODULE,
+    messages::LINKS_MODULE,
     partial_view::MODULE,
     rpc::RPC,
     rpc::URPC,
@@ -92,7 +93,7 @@ const MODULES: &[NativeModule] = &[
 
 /// Modules of functions alone, whose tables stay in the libraries that require them. The instances of a shared state
 /// have the same tables.
-pub const COMMON_MODULES: [&str; 18] = [
+pub const COMMON_MODULES: [&str; 19] = [
     "splay.base_core",
     "splay.benc_core",
     "splay.dht_core",
@@ -103,6 +104,7 @@ pub const COMMON_MODULES: [&str; 18] = [
     "splay.lists_core",
     "splay.measure_core",
     "splay.messages_core",
+    "splay.messages_links_core",
     "splay.misc_core",
     "splay.nodes_core",
     "splay.partial_view_core",

@@ -30,7 +30,7 @@ use crate::vm::{
 use guard::{SocketLimits, guard};
 pub use object::{Sock, fail, sock_at, text};
 use object::{SocketClass, one, push_address, refuse, this_socket};
-pub(crate) use send::{LONG_BYTES, send_parts};
+pub(crate) use send::{Extent, LONG_BYTES, keep, send_parts};
 
 pub const MODULE: NativeModule = NativeModule { name: "splay.socket_core", open };
 

@@ -238,7 +238,7 @@ impl Instance {
 
     /// Adds to the CPU time that the instance has used.
     pub fn charge(&self, spent: Duration) {
-        self.context.rare().cpu.update(|cpu| cpu + spent);
+        self.context.count_cpu(spent);
     }
 
     /// Whether nothing runs or waits for a time: only messages can make the instance run again.
@@ -305,7 +305,7 @@ impl Instance {
         }
         cx.totals.kinds.borrow_mut().collect(&cx.kinds);
         if is_last || !cx.driver().is_virtual() {
-            cx.totals.report_counts(at, &mut *cx.setup.sink.borrow_mut());
+            cx.totals.report_counts(at, &mut **cx.driver(), &mut *cx.setup.sink.borrow_mut());
         }
         let report =
             Report::Ended { instance: cx.number, at, reason, usage, drawn: (BUILTINS.drawn_numbers)(cx) };

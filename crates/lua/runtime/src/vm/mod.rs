@@ -46,6 +46,7 @@ pub use running::watchdog::{
     ActivitySnapshot, Halt, Interrupter, SliceWatch, Watchdog, WorkerActivity, WorkerLoad,
 };
 pub use setup::Setup;
+pub(crate) use sharing::long_strings;
 pub(crate) use sharing::lua_state::InstanceCell;
 pub use sharing::shared::SharedState;
 pub(crate) use sharing::shared::{own_modules, push_ipv4, push_text};

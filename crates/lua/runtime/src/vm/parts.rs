@@ -94,6 +94,8 @@ pub(super) struct Rare {
     pub interrupted_pass: Cell<Option<PassPosition>>,
     /// Threads that wait for the end of a charge, each with the number of values that it gets.
     pub postponed: RefCell<VecDeque<(ThreadId, i32)>>,
+    /// The thread that runs as soon as the present one waits or ends.
+    pub next_thread: Cell<Option<ThreadId>>,
     pub answers: RefCell<FxHashMap<u64, ResolveCallback>>,
     pub works: RefCell<FxHashMap<u64, DeferredAction>>,
     pub last_query: Cell<u64>,

@@ -5,6 +5,7 @@ pub(super) mod common_functions;
 pub(super) mod late_globals;
 pub(super) mod library_tables;
 pub(super) mod loans;
+pub(crate) mod long_strings;
 pub(super) mod lua_state;
 pub(super) mod shared;
 pub(super) mod standard_globals;

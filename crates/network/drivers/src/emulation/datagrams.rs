@@ -1,7 +1,7 @@
 //! Datagrams in flight from and to a UDP socket. Decides; touches no socket.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -9,19 +9,14 @@ use std::time::Duration;
 use splay_model::access::NatMappings;
 use splay_model::faults::{Fault, packets};
 use splay_model::seed::{Purpose, SplitMix64};
-use splay_model::topology::DEFAULT_QUEUE_PACKETS;
-use splay_model::topology::NetworkPath;
-use splay_tcp_model::link_queue::{datagram_loss, datagram_size};
+use splay_tcp_model::packet_size::datagram_loss;
 
-use super::traffic::EmulatedNetwork;
+use super::traffic::{Direction, EmulatedNetwork};
+use super::way::{Portion, Way};
 
 /// Probability that a packet is lost.
-pub(super) fn packet_loss<'a>(
-    way: &NetworkPath,
-    faults: impl IntoIterator<Item = &'a Fault> + Clone,
-    ends: (u32, u32),
-) -> f64 {
-    1.0 - (1.0 - way.loss) * (1.0 - packets::loss(faults, ends))
+pub(super) fn packet_loss<'a>(way: &Way, faults: impl IntoIterator<Item = &'a Fault> + Clone) -> f64 {
+    1.0 - (1.0 - way.loss) * (1.0 - packets::loss(faults, way.ends))
 }
 
 /// Latency of a packet that departs now.
@@ -51,27 +46,39 @@ impl Delivery<'_> {
     pub(super) fn at(due: Duration, bytes: &[u8]) -> Delivery<'_> {
         Delivery { due, copy: None, bytes: bytes.into() }
     }
+
+    /// Draws the fate of a datagram that departs at `at`, and isn't lost.
+    pub(super) fn draw<'a>(
+        at: Duration,
+        latency: Duration,
+        faults: &[Fault],
+        ends: (u32, u32),
+        random: &mut SplitMix64,
+        bytes: &'a [u8],
+    ) -> Delivery<'a> {
+        let applying = || packets::applying(faults, bytes);
+        let arrives = |random: &mut SplitMix64| at + packet_latency(latency, applying(), ends, random);
+        let mut delivery = Delivery::at(arrives(random), bytes);
+        if !faults.is_empty() {
+            let twice = packets::duplicates(applying(), ends);
+            delivery.copy = (twice > 0.0 && random.unit() < twice).then(|| arrives(random));
+            packets::corrupt(faults, ends, random, delivery.bytes.to_mut());
+        }
+        delivery
+    }
 }
 
 /// Path of the datagrams from one instance to another.
 #[derive(Debug)]
 pub(super) struct DatagramPath {
-    ends: (u32, u32),
-    pub(super) way: Rc<NetworkPath>,
+    pub(super) way: Rc<Way>,
     random: SplitMix64,
-    /// Departures of the datagrams that wait for links.
-    waiting: VecDeque<Duration>,
 }
 
 impl DatagramPath {
-    pub(super) fn new(network: &EmulatedNetwork, from: u32, to: u32) -> DatagramPath {
+    pub(super) fn new(network: &EmulatedNetwork, (from, to): (u32, u32), portion: Portion) -> DatagramPath {
         let random = network.seed().stream(Purpose::Path { from, to });
-        DatagramPath {
-            ends: (from, to),
-            way: Rc::new(network.way(from, to)),
-            random,
-            waiting: VecDeque::new(),
-        }
+        DatagramPath { way: Rc::new(Way::new(network, (from, to), portion)), random }
     }
 
     /// Makes a random generator for one connection on this path.
@@ -79,41 +86,17 @@ impl DatagramPath {
         SplitMix64::new(self.random.next_u64())
     }
 
-    /// Sends a datagram at a time. Returns `None` if it is lost or a queue is full.
+    /// Sends a datagram on a way without limited links. Returns `None` if it is lost.
     pub(super) fn pass<'a>(
         &mut self,
-        network: &EmulatedNetwork,
         faults: &[Fault],
         at: Duration,
         bytes: &'a [u8],
     ) -> Option<Delivery<'a>> {
-        while self.waiting.front().is_some_and(|departs| *departs <= at) {
-            self.waiting.pop_front();
-        }
-        let most = self.way.queue_packets.unwrap_or(DEFAULT_QUEUE_PACKETS) as usize;
-        if self.waiting.len() > most {
-            return None;
-        }
-        let departs = network.reserve(&self.way, self.ends, at, datagram_size(bytes.len()));
-        if departs > at {
-            self.waiting.push_back(departs);
-        }
-        let random = &mut self.random;
-        let applying = || packets::applying(faults, bytes);
-        let loss = datagram_loss(packet_loss(&self.way, applying(), self.ends), bytes.len());
-        if loss > 0.0 && random.unit() < loss {
-            return None;
-        }
-        let arrives = |random: &mut SplitMix64| {
-            departs + packet_latency(self.way.latency, applying(), self.ends, random)
-        };
-        let mut delivery = Delivery::at(arrives(random), bytes);
-        if !faults.is_empty() {
-            let twice = packets::duplicates(applying(), self.ends);
-            delivery.copy = (twice > 0.0 && random.unit() < twice).then(|| arrives(random));
-            packets::corrupt(faults, self.ends, random, delivery.bytes.to_mut());
-        }
-        Some(delivery)
+        let Some(latency) = self.way.latency else { return Some(Delivery::at(at, bytes)) };
+        let loss = datagram_loss(packet_loss(&self.way, packets::applying(faults, bytes)), bytes.len());
+        let is_lost = loss > 0.0 && self.random.unit() < loss;
+        (!is_lost).then(|| Delivery::draw(at, latency, faults, self.way.ends, &mut self.random, bytes))
     }
 }
 
@@ -132,15 +115,15 @@ pub(super) struct DatagramQueue {
 }
 
 impl DatagramQueue {
-    fn add(&mut self, due: Duration, peer: SocketAddr, bytes: &[u8]) {
+    pub(super) fn add(&mut self, due: Duration, peer: SocketAddr, bytes: Box<[u8]>) {
         self.added += 1;
-        self.packets.insert((due, self.added), Packet { peer, bytes: bytes.into() });
+        self.packets.insert((due, self.added), Packet { peer, bytes });
     }
 
     /// Adds a datagram, and its duplicate if there is one.
     pub(super) fn take(&mut self, delivery: &Delivery<'_>, peer: SocketAddr) {
         for due in [Some(delivery.due), delivery.copy].into_iter().flatten() {
-            self.add(due, peer, &delivery.bytes);
+            self.add(due, peer, delivery.bytes[..].into());
         }
     }
 
@@ -176,6 +159,13 @@ pub(super) struct DatagramSocket {
 }
 
 impl DatagramSocket {
+    pub(super) fn queue(&mut self, direction: Direction) -> &mut DatagramQueue {
+        match direction {
+            Direction::Send => &mut self.out,
+            Direction::Receive => &mut self.inbox,
+        }
+    }
+
     pub(super) fn readable(&self, now: Duration) -> bool {
         self.error.is_some() || self.inbox.next_due().is_some_and(|due| due <= now)
     }

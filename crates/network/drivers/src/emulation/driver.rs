@@ -7,13 +7,16 @@ use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use splay_model::drops::Drops;
 use splay_model::faults::Fault;
 use splay_tcp_model::tcp;
 
 use super::datagrams::DatagramSocket;
+use super::links::Tag;
 use super::rate_limit::RateLimiter;
-use super::stream::{DialState, Directions, EmulatedStream};
+use super::stream::{DialState, EmulatedStream};
 use super::traffic::Direction;
+use super::way::Portion;
 use super::{
     DRAIN_TIMEOUT, EmulatedDriver, EmulatedInstance, EmulatedSocket, LINGER_TIMEOUT, SocketKind, os,
     would_block,
@@ -25,7 +28,7 @@ use crate::driver::{
 use crate::real::UNKNOWN_HOST;
 
 impl EmulatedDriver {
-    fn datagrams(&mut self, socket: SocketId) -> Option<&mut DatagramSocket> {
+    pub(super) fn datagrams(&mut self, socket: SocketId) -> Option<&mut DatagramSocket> {
         match self.entry(socket).map(|entry| &mut entry.kind) {
             Some(SocketKind::Datagram(datagrams)) => Some(datagrams),
             _ => None,
@@ -50,19 +53,34 @@ impl EmulatedDriver {
             None => {}
         }
         let (here, there) = self.peer_of(owner, address)?;
-        let forth = self.path_between(here, there).way.clone();
-        let back = self.path_between(there, here).way.clone();
-        let follows_all = self.traffic.emulation().is_some_and(|network| network.follows_all_to(there));
-        if forth.is_direct() && back.is_direct() && !follows_all {
+        let is_direct = [(here, there), (there, here)]
+            .map(|ends| self.path_between(ends, Portion::Whole).way.is_direct());
+        let network = self.traffic.emulation()?;
+        let is_followed = network.has_own_links(there) || (here != there && network.follows_all_to(there));
+        if is_direct == [true; 2] && !is_followed {
             return None;
         }
-        let random = self.path_between(here, there).stream();
-        let directions = Directions { positions: [here, there], paths: [forth, back], random };
-        let (now, entry) = (self.time(), self.entry(socket)?);
-        entry.kind =
-            SocketKind::Stream(Box::new(EmulatedStream::new(now, address, directions, entry.options)));
+        let (now, options) = (self.time(), self.entry(socket)?.options);
+        let stream = self.new_stream(tcp::Side::Client, (here, there), address, options, now);
+        // The segments of an earlier attempt keep the old tag.
+        let (tag, entry) = (Tag::new(self.worker, socket), self.entry(socket)?);
+        (entry.kind, entry.tag) = (stream, tag);
         self.run_due_work(socket, now);
         Some(would_block())
+    }
+
+    pub(super) fn accept_from_system(&mut self, socket: SocketId) -> io::Result<(SocketId, SocketAddr)> {
+        let (accepted, from) = self.inner.accept(socket)?;
+        if let Some((owner, family)) = self.entry(socket).map(|entry| (entry.owner, entry.family)) {
+            self.insert(accepted, owner, Transport::Tcp, family);
+            let options = self.entry(socket).map(|listener| listener.options).unwrap_or_default();
+            let port = self.inner.local_address(socket).map_or(0, |local| local.port());
+            if let Some(entry) = self.entry(accepted) {
+                (entry.options, entry.accepted) = (options, Some((from, port)));
+            }
+            self.apply_options(accepted);
+        }
+        Ok((accepted, from))
     }
 
     /// Handles a wake of the inner driver.
@@ -83,6 +101,9 @@ impl EmulatedDriver {
                     wakes.push(Wake::Socket { owner, socket, readable: false, writable });
                 }
             }
+            // An error comes up again when the program accepts.
+            SocketKind::Listener(_) => drop(self.take_connections(socket, now)),
+            SocketKind::Unidentified(_) => self.run_due_work(socket, now),
             SocketKind::Plain | SocketKind::Datagram(_) if !lingers => wakes.push(wake),
             SocketKind::Plain | SocketKind::Datagram(_) => {}
         }
@@ -108,10 +129,12 @@ impl EmulatedDriver {
         let Some(closed) = searched.into_iter().find(keeps_port).map(|index| SocketId(index as u32)) else {
             return;
         };
-        if let (Some(SocketKind::Datagram(old)), Some(new)) =
-            (self.take(closed).map(|entry| entry.kind), self.datagrams(socket))
+        if let Some(EmulatedSocket { kind: SocketKind::Datagram(old), tag: old_tag, .. }) =
+            self.take(closed).map(|entry| *entry)
+            && let Some(EmulatedSocket { kind: SocketKind::Datagram(new), tag, .. }) = self.entry(socket)
         {
-            new.out = old.out;
+            old_tag.redirect(socket);
+            (new.out, *tag) = (old.out, old_tag);
         }
         self.lingering -= 1;
         self.inner.close(closed);
@@ -128,11 +151,11 @@ impl EmulatedDriver {
         }
         let Some(entry) = self.entry(socket) else { return false };
         let lingers = match &mut entry.kind {
-            SocketKind::Plain => false,
+            SocketKind::Plain | SocketKind::Listener(_) | SocketKind::Unidentified(_) => false,
             SocketKind::Stream(stream) => !stream.is_delivered(),
             SocketKind::Datagram(datagrams) => {
                 datagrams.read_reported = true;
-                !datagrams.out.is_empty()
+                !datagrams.out.is_empty() || entry.tag.has_packets()
             }
         };
         if lingers {
@@ -180,13 +203,27 @@ impl Driver for EmulatedDriver {
         let send = RateLimiter::new(Direction::Send, tenant.send_bytes_per_second);
         let receive = RateLimiter::new(Direction::Receive, tenant.receive_bytes_per_second);
         if position > 0 || !send.is_open(&self.traffic) || !receive.is_open(&self.traffic) {
-            self.instances
-                .insert(owner, EmulatedInstance { position, send, receive, reported_limits: Vec::new() });
+            self.instances.insert(
+                owner,
+                EmulatedInstance { position, send, receive, reported_limits: Vec::new(), looped_port: None },
+            );
         }
     }
 
     fn has_unsent_data(&self) -> bool {
-        self.lingering > 0
+        self.lingering > 0 || self.inner.has_unsent_data()
+    }
+
+    fn take_drops(&mut self) -> Drops {
+        self.inner.take_drops().iter().for_each(|(cause, packets)| self.drops.add(cause, packets));
+        std::mem::take(&mut self.drops)
+    }
+
+    fn warning(&self) -> Option<&'static str> {
+        self.traffic.emulation().filter(|_| self.uses_links)?.links().shares.has_divided.then_some(
+            "several splayds share a limited link, and need about 0.5 s to divide it, so short transfers can finish too early; \
+             `splay sim` and `splay run` share it exactly",
+        )
     }
 
     fn pause(&mut self, owner: Owner, until: Duration) {
@@ -232,7 +269,8 @@ impl Driver for EmulatedDriver {
     }
 
     fn listen(&mut self, socket: SocketId, backlog: u32) -> io::Result<()> {
-        self.inner.listen(socket, backlog)
+        self.inner.listen(socket, backlog)?;
+        self.expect_tunnels(socket, backlog)
     }
 
     fn connect(&mut self, socket: SocketId, address: SocketAddr) -> io::Result<()> {
@@ -260,17 +298,11 @@ impl Driver for EmulatedDriver {
     }
 
     fn accept(&mut self, socket: SocketId) -> io::Result<(SocketId, SocketAddr)> {
-        let (accepted, from) = self.inner.accept(socket)?;
-        if let Some((owner, family)) = self.entry(socket).map(|entry| (entry.owner, entry.family)) {
-            self.insert(accepted, owner, Transport::Tcp, family);
-            let options = self.entry(socket).map(|listener| listener.options).unwrap_or_default();
-            let port = self.inner.local_address(socket).map_or(0, |local| local.port());
-            if let Some(entry) = self.entry(accepted) {
-                (entry.options, entry.accepted) = (options, Some((from, port)));
-            }
-            self.apply_options(accepted);
+        if self.listener(socket).is_some() {
+            self.accept_offered(socket)
+        } else {
+            self.accept_from_system(socket)
         }
-        Ok((accepted, from))
     }
 
     fn open_unix(&mut self, owner: Owner, transport: Transport) -> io::Result<SocketId> {
@@ -338,6 +370,7 @@ impl Driver for EmulatedDriver {
     }
 
     fn close(&mut self, socket: SocketId) {
+        self.reset_unaccepted(socket);
         if self.linger(socket) {
             return;
         }
@@ -454,9 +487,13 @@ impl Driver for EmulatedDriver {
                 Readiness { readable: datagrams.readable(now), writable: true }
             }
             SocketKind::Datagram(_) => return self.inner.readiness(socket),
-            SocketKind::Plain => self.inner.readiness(socket)?,
+            SocketKind::Listener(listener) => {
+                Readiness { readable: !listener.ready.is_empty(), writable: false }
+            }
+            SocketKind::Plain | SocketKind::Unidentified(_) => self.inner.readiness(socket)?,
         };
         let entry = self.entry(socket).expect("it was there above");
+        ready.readable |= !entry.unread.is_empty();
         if !matches!(entry.kind, SocketKind::Datagram(_)) {
             // A socket that a rate blocks is reported when the rate allows more.
             entry.send_at = send.or(entry.send_at);
@@ -490,6 +527,16 @@ impl Driver for EmulatedDriver {
             SocketKind::Datagram(datagrams) if datagrams.watches_inbox => {
                 self.inner.watch(socket, WatchMode::Edge)
             }
+            SocketKind::Listener(_) | SocketKind::Unidentified(_) => {
+                self.run_due_work(socket, now);
+                Ok(())
+            }
+            // The search for a greeting has used up the system's first report.
+            SocketKind::Plain if first && !entry.unread.is_empty() => {
+                (entry.send_at, entry.receive_at) = (Some(now), Some(now));
+                self.schedule(socket);
+                self.inner.watch(socket, mode)
+            }
             SocketKind::Plain | SocketKind::Datagram(_) => self.inner.watch(socket, mode),
         }
     }
@@ -509,7 +556,9 @@ impl Driver for EmulatedDriver {
             self.run_timers(now);
             self.report_readable(now);
             wakes.append(&mut self.pending);
-            let next = self.timers.peek().map(|timer| timer.0.0.saturating_sub(self.offset));
+            let next =
+                self.timers.peek().map(|timer| timer.0.0).into_iter().chain(self.next_link_event()).min();
+            let next = next.map(|next| next.saturating_sub(self.offset));
             let is_drained = owed && !self.has_unsent_data();
             let limit = match (wakes.len() == before && !is_drained, next, until) {
                 (false, ..) => Some(Duration::ZERO),
@@ -517,10 +566,12 @@ impl Driver for EmulatedDriver {
                 (true, next, until) => next.or(until),
             };
             let mut inner_wakes = std::mem::take(&mut self.inner_wakes);
+            let was_sending = self.inner.has_unsent_data();
             self.inner.poll(limit, &mut inner_wakes)?;
             // Nothing can happen unless something has just begun.
-            let nothing = limit.is_none() && inner_wakes.is_empty();
+            let nothing = limit.is_none() && inner_wakes.is_empty() && !was_sending;
             let now = self.time();
+            self.run_links(now);
             for wake in inner_wakes.drain(..) {
                 self.handle_inner_wake(wake, now, wakes);
             }
@@ -541,7 +592,7 @@ impl Drop for EmulatedDriver {
     fn drop(&mut self) {
         let until = self.inner.now() + DRAIN_TIMEOUT;
         let mut wakes = Vec::new();
-        while self.lingering > 0 && self.inner.now() < until && !self.inner.is_virtual() {
+        while self.has_unsent_data() && self.inner.now() < until && !self.inner.is_virtual() {
             if self.poll(Some(until), &mut wakes).is_err() {
                 return;
             }

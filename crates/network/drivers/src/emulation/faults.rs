@@ -12,6 +12,7 @@ impl EmulatedDriver {
     /// Starts a fault. The host applies faults of programs, clocks and disks. A crash resets connections
     /// here.
     pub fn begin_fault(&mut self, fault: &Fault) {
+        self.run_links(self.time());
         match fault {
             // An instance that stops gracefully closes its sockets itself.
             Fault::Crash { mode: CrashMode::Gracefully, .. }
@@ -36,6 +37,7 @@ impl EmulatedDriver {
 
     /// Ends a fault. An unknown fault is ignored.
     pub fn end_fault(&mut self, fault: &Fault) {
+        self.run_links(self.time());
         let mut faults = self.faults.to_vec();
         if let Some(index) = faults.iter().position(|other| other == fault) {
             faults.remove(index);
@@ -45,7 +47,7 @@ impl EmulatedDriver {
 
     /// Whether a fault that satisfies `is` affects an instance.
     pub(super) fn has_fault(&self, owner: Owner, is: impl Fn(&Fault) -> bool) -> bool {
-        let position = self.instances.get(&owner).map_or(0, |instance| instance.position);
+        let position = self.position(owner);
         let strikes = |fault: &Fault| fault.targets().iter().any(|nodes| nodes.contains(position));
         self.faults.iter().any(|fault| is(fault) && strikes(fault))
     }

@@ -1,193 +1,230 @@
-//! Links with a capacity. All flows of this process share a link. If other machines of the job also use it,
-//! this process keeps to its part.
+//! Lets all workers of a process use one [model of limited links](splay_tcp_model::links).
 //!
-//! All splayds of a job keep to the capacity of a link together. While instances send over links, each splayd
-//! reports their rates to the controller four times a second and receives those of the other splayds. A flow
-//! that needs less than its equal share gets what it needs; the others share the rest equally. When a flow
-//! starts or ends, the other shares follow within about 0.5 s; until then a link can carry more or less than
-//! its capacity. Without the controller, splayds keep the last shares.
+//! A worker with packets in the links wakes up for each of their events, and advances them for everyone. When another worker's
+//! packet comes out, it goes into that worker's mailbox. Nobody has to be woken for that, since the owner is waiting for the same
+//! event or an earlier one.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use rustc_hash::FxHashSet;
-use splay_model::token_bucket::TokenBucket;
-use splay_model::topology::{LinkLoad, NetworkPath};
+use rustc_hash::FxHashMap;
+use splay_model::drops::DropCause;
+use splay_model::faults::{Fault, packets};
+use splay_model::queues::Queues;
+use splay_model::seed::{Purpose, Seed, SplitMix64};
+use splay_tcp_model::Nanos;
+use splay_tcp_model::links::{Crossing, Exit, Flow, Links, Outcome};
+use splay_tcp_model::packet_size::{MTU_BYTES, datagram_loss};
+use splay_tcp_model::tcp::Side;
 
-/// A flow that uses this share of its part, or more, would use more if it could.
-const GREEDY_SHARE: f64 = 0.9;
+use super::datagrams::{Delivery, packet_latency};
+use super::shares::Shares;
+use super::stream::Surroundings;
+use super::traffic::Direction;
+use super::way::Way;
+use super::{EmulatedDriver, SocketKind, nanos};
+use crate::driver::SocketId;
+
+/// Leads from packets back to their socket. Each packet holds a clone, so the socket also knows whether any are left.
+#[derive(Debug, Clone)]
+pub(super) struct Tag {
+    worker: usize,
+    socket: Arc<AtomicU32>,
+}
+
+impl Tag {
+    pub(super) fn new(worker: usize, socket: SocketId) -> Tag {
+        Tag { worker, socket: Arc::new(AtomicU32::new(socket.0)) }
+    }
+
+    pub(super) fn has_packets(&self) -> bool {
+        Arc::strong_count(&self.socket) > 1
+    }
+
+    /// Gives the packets to another socket of the same worker.
+    pub(super) fn redirect(&self, socket: SocketId) {
+        self.socket.store(socket.0, Ordering::Relaxed);
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Cargo {
+    /// A segment from this end, which its connection knows by a ticket.
+    Segment(Side, u32),
+    /// A datagram that the socket sends to a peer, or receives from it.
+    Datagram(Direction, SocketAddr, Box<[u8]>),
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Parcel {
+    tag: Tag,
+    ends: (u32, u32),
+    /// See [`Way::latency`].
+    latency: Option<Duration>,
+    cargo: Cargo,
+}
+
+impl Parcel {
+    fn cross(&mut self, faults: &[Fault], random: &mut SplitMix64) -> Option<Crossing> {
+        let Some(latency) = self.latency else { return Some(Crossing::after(0)) };
+        let Cargo::Datagram(_, _, bytes) = &mut self.cargo else {
+            let applying = || packets::applying(faults, &[]);
+            let delay = nanos(packet_latency(latency, applying(), self.ends, random));
+            let survives = random.unit() >= packets::loss(applying(), self.ends);
+            return survives.then(|| Crossing { luck: random.unit(), ..Crossing::after(delay) });
+        };
+        if random.unit()
+            < datagram_loss(packets::loss(packets::applying(faults, bytes), self.ends), bytes.len())
+        {
+            return None;
+        }
+        let delivery = Delivery::draw(Duration::ZERO, latency, faults, self.ends, random, bytes);
+        let crossing = Crossing {
+            copy: delivery.copy.map(nanos),
+            luck: random.unit(),
+            ..Crossing::after(nanos(delivery.due))
+        };
+        *bytes = delivery.bytes.into();
+        Some(crossing)
+    }
+}
+
+#[derive(Debug, Default)]
+struct Mailbox {
+    exits: VecDeque<Exit<Parcel>>,
+    /// The worker's packets that are still in the links.
+    expected: usize,
+}
 
 #[derive(Debug)]
-struct Link {
-    /// Bytes a second.
-    capacity: u64,
-    bucket: TokenBucket,
-    /// Bytes and flows since the last call of [`Links::loads`].
-    bytes: u64,
-    flows: FxHashSet<(u32, u32)>,
-    /// Load at that call.
-    load: LinkLoad,
+pub(super) struct SharedLinks {
+    pub(super) links: Links<Parcel>,
+    pub(super) shares: Shares,
+    mailboxes: Vec<Mailbox>,
+    seed: Seed,
+    /// By sender and receiver. Never iterated.
+    generators: FxHashMap<(u32, u32), SplitMix64>,
 }
 
-/// Links that were used lately.
-#[derive(Debug, Default)]
-pub(super) struct Links {
-    used: BTreeMap<u32, Link>,
-    /// Load of other machines by link.
-    others: BTreeMap<u32, LinkLoad>,
-    /// Time of the last call of [`Links::loads`].
-    asked: Option<Duration>,
-}
+impl SharedLinks {
+    pub(super) fn new(queues: Queues, seed: Seed) -> SharedLinks {
+        let (links, generators) = (Links::new(queues), FxHashMap::default());
+        SharedLinks { links, shares: Shares::default(), mailboxes: Vec::new(), seed, generators }
+    }
 
-impl Links {
-    /// Queues bytes of the flow between two instances. Returns when they have passed all links of their way.
-    pub(super) fn reserve(
-        &mut self,
-        way: &NetworkPath,
-        ends: (u32, u32),
-        now: Duration,
-        bytes: usize,
-    ) -> Duration {
-        let mut departs = now;
-        for &(number, bits_per_second) in &way.links {
-            let others = &self.others;
-            let link = self.used.entry(number).or_insert_with(|| {
-                let capacity = (bits_per_second / 8).max(1);
-                let load = LinkLoad { link: number, ..LinkLoad::default() };
-                let part = others.get(&number).map_or(capacity, |others| load.part(capacity, others));
-                let bucket = TokenBucket::with_burst(part, 0);
-                Link { capacity, bucket, bytes: 0, flows: FxHashSet::default(), load }
-            });
-            link.bucket.take(now, bytes as u64);
-            departs = departs.max(link.bucket.passed_at());
-            if self.asked.is_some() {
-                link.bytes += bytes as u64;
-                link.flows.insert(ends);
+    /// Returns the number for the new worker's tags.
+    pub(super) fn add_worker(&mut self) -> usize {
+        self.mailboxes.push(Mailbox::default());
+        self.mailboxes.len() - 1
+    }
+
+    pub(super) fn send(&mut self, at: Nanos, way: &Way, mut bytes: usize, tag: &Tag, cargo: Cargo) {
+        let route = self.links.route(way.stages.iter().copied(), way.loss);
+        self.shares.note(way, &mut self.links);
+        // Another splayd hands over a large datagram whole, but its first fragments would have found this link idle.
+        if let (Some(upstream_bps), Some(first), true) =
+            (way.upstream_bps, way.stages.first(), bytes > MTU_BYTES)
+        {
+            let idle_seconds = at.saturating_sub(self.links.busy_until(first.id)) as f64 / 1e9;
+            let seconds = idle_seconds.min(8.0 * (bytes - MTU_BYTES) as f64 / upstream_bps as f64);
+            bytes -= (bytes - MTU_BYTES).min((seconds * first.bits_per_second as f64 / 8.0) as usize);
+        }
+        let flow = match &cargo {
+            Cargo::Segment(..) => Flow::of_connection(Arc::as_ptr(&tag.socket).addr() as u64),
+            Cargo::Datagram(_, peer, _) => {
+                let known = |position| if position == 0 { number_of_stranger(peer) } else { position };
+                Flow::of_datagrams(known(way.ends.0), known(way.ends.1))
             }
-        }
-        departs
-    }
-
-    /// Load of each link since the last call. `None`: there was none, neither now nor then.
-    pub(super) fn loads(&mut self, now: Duration) -> Option<Vec<LinkLoad>> {
-        let since = self.asked.replace(now).map(|asked| now.saturating_sub(asked).as_secs_f64());
-        let seconds = since.filter(|seconds| *seconds > 0.0)?;
-        let idle = self.used.values().all(|link| link.bytes == 0 && link.load.is_none());
-        let others = &self.others;
-        self.used.retain(|number, link| {
-            let rate = link.bytes as f64 / seconds;
-            let greedy = rate >= GREEDY_SHARE * link.bucket.rate() as f64;
-            link.load = LinkLoad {
-                link: *number,
-                greedy: if greedy { link.flows.len() as u32 } else { 0 },
-                modest_bytes_per_second: if greedy { 0 } else { rate as u64 },
-            };
-            let over = link.bytes == 0 && link.bucket.passed_at() <= now;
-            (link.bytes, link.flows) = (0, FxHashSet::default());
-            link.keep_to_part(others.get(number));
-            !over
-        });
-        (!idle).then(|| self.used.values().map(|link| link.load).filter(|load| !load.is_none()).collect())
-    }
-
-    /// Takes the sums of all machines' loads, this one's included, on links that several use.
-    pub(super) fn share(&mut self, sums: &[LinkLoad]) {
-        let own = |sum: &LinkLoad| self.used.get(&sum.link).map_or(*sum, |link| sum.without(&link.load));
-        self.others = sums.iter().map(|sum| (sum.link, own(sum))).collect();
-        for (number, link) in &mut self.used {
-            link.keep_to_part(self.others.get(number));
-        }
-    }
-}
-
-impl Link {
-    fn keep_to_part(&mut self, others: Option<&LinkLoad>) {
-        let part = others.map_or(self.capacity, |others| self.load.part(self.capacity, others));
-        self.bucket.set_rate(part);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const CAPACITY: u64 = 1_000_000;
-
-    fn way() -> NetworkPath {
-        NetworkPath { links: vec![(7, 8 * CAPACITY)], ..NetworkPath::DIRECT }
-    }
-
-    /// Sends N bytes a second over the flows, if possible, for a quarter of a second. Returns the bytes
-    /// sent.
-    fn send(links: &mut Links, flows: &[(u32, u32)], wanted: u64, now: Duration) -> u64 {
-        let mut sent = 0;
-        for step in 0..25 {
-            let at = now + Duration::from_millis(10 * step);
-            let waits = |link: &Link| link.bucket.passed_at() > at + Duration::from_millis(10);
-            if !links.used.get(&7).is_some_and(waits) {
-                // The flows take turns.
-                let flow = flows[(sent / (wanted / 100)) as usize % flows.len()];
-                links.reserve(&way(), flow, at, (wanted / 100) as usize);
-                sent += wanted / 100;
-            }
-        }
-        sent
-    }
-
-    /// Bytes a second of each machine after they have exchanged their loads.
-    fn rates_after_exchange(machines: &[(&[(u32, u32)], u64)]) -> Vec<u64> {
-        let mut links: Vec<Links> = machines.iter().map(|_| Links::default()).collect();
-        let mut sent = vec![0; machines.len()];
-        for round in 0..40 {
-            let now = Duration::from_millis(250 * round);
-            let loads: Vec<Vec<LinkLoad>> =
-                links.iter_mut().map(|links| links.loads(now).unwrap_or_default()).collect();
-            let sums = splay_model::topology::shared(loads.iter().map(Vec::as_slice));
-            for (index, (flows, wanted)) in machines.iter().enumerate() {
-                links[index].share(&sums);
-                let bytes = send(&mut links[index], flows, *wanted, now);
-                sent[index] += if round >= 20 { bytes } else { 0 };
-            }
-        }
-        sent.iter().map(|bytes| bytes / 5).collect()
-    }
-
-    fn near(found: &[u64], wanted: &[u64]) {
-        let close = |(found, wanted): (&u64, &u64)| found.abs_diff(*wanted) <= CAPACITY / 20;
-        assert!(
-            found.len() == wanted.len() && found.iter().zip(wanted).all(close),
-            "{found:?} not {wanted:?}"
+        };
+        self.mailboxes[tag.worker].expected += 1;
+        self.links.send(
+            at,
+            route,
+            flow,
+            bytes,
+            Parcel { tag: tag.clone(), ends: way.ends, latency: way.latency, cargo },
         );
     }
 
-    #[test]
-    fn machines_share_a_link() {
-        let (one, two, three) = ([(1, 2)], [(3, 2), (4, 2)], [(5, 2)]);
-        near(&rates_after_exchange(&[(&one, 2_000_000)]), &[CAPACITY]);
-        near(&rates_after_exchange(&[(&one, 2_000_000), (&three, 2_000_000)]), &[500_000, 500_000]);
-        near(&rates_after_exchange(&[(&one, 2_000_000), (&two, 2_000_000)]), &[333_333, 666_666]);
-        near(&rates_after_exchange(&[(&one, 2_000_000), (&three, 200_000)]), &[800_000, 200_000]);
-        near(&rates_after_exchange(&[(&one, 300_000), (&three, 200_000)]), &[300_000, 200_000]);
+    /// The time at which a worker has to call [`SharedLinks::take_exit`].
+    fn next_event(&self, worker: usize) -> Option<Nanos> {
+        let Mailbox { exits, expected } = &self.mailboxes[worker];
+        exits.front().map(|exit| exit.at).or(self.links.next_event().filter(|_| *expected > 0))
     }
 
-    #[test]
-    fn idle_links_are_reported_once_and_forgotten() {
-        let mut links = Links::default();
-        let at = Duration::from_millis;
-        assert_eq!(links.loads(at(0)), None);
-        links.reserve(&way(), (1, 2), at(10), 100_000);
-        assert_eq!(links.loads(at(250)).map(|loads| loads.len()), Some(1));
-        assert_eq!(links.loads(at(500)), Some(vec![]), "it sends no more");
-        assert_eq!(links.loads(at(750)), None);
-        assert!(links.used.is_empty());
+    /// Returns a worker's next packet that has left the links by this time.
+    fn take_exit(&mut self, worker: usize, now: Nanos, faults: &[Fault]) -> Option<Exit<Parcel>> {
+        while self.mailboxes[worker].exits.is_empty() && self.mailboxes[worker].expected > 0 {
+            let exit = self.links.advance(now, &mut |parcel| {
+                let (from, to) = parcel.ends;
+                let random = self
+                    .generators
+                    .entry((from, to))
+                    .or_insert_with(|| self.seed.stream(Purpose::Path { from, to }));
+                let crossing = parcel.cross(faults, random)?;
+                self.mailboxes[parcel.tag.worker].expected += usize::from(crossing.copy.is_some());
+                Some(crossing)
+            })?;
+            let mailbox = &mut self.mailboxes[exit.payload.tag.worker];
+            mailbox.expected -= 1;
+            mailbox.exits.push_back(exit);
+        }
+        self.mailboxes[worker].exits.pop_front()
+    }
+}
+
+/// Stands in for the position of a peer that uses none of the job's ports, so that it still has a flow of its own.
+fn number_of_stranger(peer: &SocketAddr) -> u32 {
+    std::hash::BuildHasher::hash_one(&rustc_hash::FxBuildHasher, peer) as u32
+}
+
+impl EmulatedDriver {
+    pub(super) fn next_link_event(&self) -> Option<Duration> {
+        let network = self.traffic.emulation().filter(|_| self.uses_links)?;
+        network.links().next_event(self.worker).map(Duration::from_nanos)
     }
 
-    #[test]
-    fn a_link_that_others_fill_is_no_surprise() {
-        let mut links = Links::default();
-        links.loads(Duration::ZERO);
-        links.share(&[LinkLoad { link: 7, greedy: 3, modest_bytes_per_second: 0 }]);
-        let departs = links.reserve(&way(), (1, 2), Duration::ZERO, 250_000);
-        assert_eq!(departs, Duration::from_secs(1));
+    /// Hands this worker's packets from the links to their sockets. Each is handled at its own time, so a connection keeps its
+    /// pace even if the worker is late.
+    pub(super) fn run_links(&mut self, now: Duration) {
+        let Some(network) = self.traffic.emulation().filter(|_| self.uses_links) else { return };
+        let mut touched = Vec::new();
+        loop {
+            let exit = network.links().take_exit(self.worker, nanos(now), &self.faults);
+            let Some(Exit { at, outcome, payload: Parcel { tag, cargo, .. }, .. }) = exit else { break };
+            match (outcome, &cargo) {
+                (Outcome::Overflowed, Cargo::Segment(..)) => self.drops.add(DropCause::TcpQueue, 1),
+                (Outcome::Overflowed, Cargo::Datagram(..)) => self.drops.add(DropCause::Queue, 1),
+                (Outcome::Lost, Cargo::Datagram(..)) => self.drops.add(DropCause::Loss, 1),
+                _ => {}
+            }
+            let (socket, at) =
+                (SocketId(tag.socket.load(Ordering::Relaxed)), now.min(Duration::from_nanos(at)));
+            let entry = self.sockets[socket.0 as usize].as_mut();
+            let Some(entry) = entry.filter(|entry| Arc::ptr_eq(&entry.tag.socket, &tag.socket)) else {
+                continue;
+            };
+            touched.push(socket);
+            match (&mut entry.kind, cargo) {
+                (SocketKind::Stream(stream), Cargo::Segment(from, ticket)) => {
+                    let (system, faults, scratch) = (&mut *self.inner, &self.faults, &mut self.scratch);
+                    let around =
+                        Surroundings { system, socket, tag: &tag, network, faults, scratch, now: at };
+                    stream.take_segment(&around, from, ticket, outcome == Outcome::Arrived);
+                }
+                (SocketKind::Datagram(datagrams), Cargo::Datagram(direction, peer, bytes))
+                    if outcome == Outcome::Arrived =>
+                {
+                    datagrams.queue(direction).add(at, peer, bytes);
+                }
+                _ => {}
+            }
+        }
+        touched.sort_unstable();
+        touched.dedup();
+        touched.into_iter().for_each(|socket| self.run_due_work(socket, now));
     }
 }

@@ -8,6 +8,8 @@
 //!   end cannot tell whose port it sees. For the same reason the sender emulates datagrams to an instance's
 //!   own ports, and the receiver emulates answers to other ports.
 //!
+//! On a testbed, a node's access link is the exception: its own splayd applies it (`way.rs`).
+//!
 //! Data in flight arrives even if its sender has ended: the sockets linger.
 //!
 //! This driver also applies faults between instances (`faults.rs`).
@@ -25,10 +27,13 @@ mod datagrams;
 mod driver;
 mod faults;
 mod links;
+mod listener;
 mod rate_limit;
+mod shares;
 mod stream;
 mod traffic;
 mod transfer;
+mod way;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -39,18 +44,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
+use splay_model::drops::Drops;
 use splay_model::faults::Fault;
-use splay_tcp_model::tcp::{self, CONNECTION_TIMEOUT};
+use splay_tcp_model::Nanos;
+use splay_tcp_model::tcp::{self, CONNECTION_TIMEOUT, Side};
 
 use crate::driver::{Driver, Family, Owner, SocketId, SocketOption, Transport, Wake, WatchMode};
 use datagrams::{DatagramPath, DatagramSocket};
+use links::Tag;
+use listener::Listener;
 use rate_limit::{RateLimiter, RateWait};
-use stream::{EmulatedStream, Surroundings};
+use stream::{DialState, Directions, EmulatedStream, Surroundings};
 use traffic::ConnectionKey;
 pub use traffic::{EmulatedNetwork, JobTraffic};
+use way::Portion;
 
 /// Bytes read from the system at once: the largest datagram.
 const SCRATCH_BYTES: usize = 64 << 10;
+
+/// The receive buffer in front of an emulated downlink.
+const BURST_BYTES: usize = 4 << 20;
 
 /// Datagrams read from a socket before others have their turn.
 const MAX_DATAGRAMS_PER_READ: usize = 256;
@@ -70,15 +83,21 @@ struct EmulatedInstance {
     receive: RateLimiter,
     /// Limits that were reported for it.
     reported_limits: Vec<&'static str>,
+    /// The port that the system chose for its latest datagram to itself. The reply must not use its access link.
+    looped_port: Option<u16>,
 }
 
 #[derive(Debug)]
 enum SocketKind {
     /// A connection, or a future one, that has only rates.
     Plain,
-    /// A connection to another instance, which this end has dialled.
+    /// A connection to another instance that this end emulates.
     Stream(Box<EmulatedStream>),
     Datagram(Box<DatagramSocket>),
+    /// A listener that accepts tunnels.
+    Listener(Listener),
+    /// A connection to such a listener, whose greeting is awaited until this time.
+    Unidentified(Duration),
 }
 
 #[derive(Debug)]
@@ -86,6 +105,7 @@ struct EmulatedSocket {
     owner: Owner,
     family: Family,
     stamp: u64,
+    tag: Tag,
     watch: Option<WatchMode>,
     timer: Option<Duration>,
     /// Time at which a blocked writer may try again.
@@ -96,6 +116,10 @@ struct EmulatedSocket {
     options: tcp::Options,
     /// `None`: it is no accepted connection.
     accepted: Option<ConnectionKey>,
+    /// The listener at which it will be offered to the program.
+    listener: Option<SocketId>,
+    /// The bytes that were read in search of a greeting.
+    unread: Vec<u8>,
     /// The instance has closed the socket, which closes at this time in any case.
     lingers: Option<Duration>,
     kind: SocketKind,
@@ -109,12 +133,17 @@ pub struct EmulatedDriver {
     offset: Duration,
     instances: FxHashMap<Owner, EmulatedInstance>,
     sockets: Vec<Option<Box<EmulatedSocket>>>,
-    paths: FxHashMap<(u32, u32), DatagramPath>,
+    paths: FxHashMap<((u32, u32), Portion), DatagramPath>,
+    /// One of these paths has limited links.
+    uses_links: bool,
+    /// The number by which the links know this worker.
+    worker: usize,
+    drops: Drops,
     /// Active faults.
     faults: Rc<[Fault]>,
     timers: BinaryHeap<Reverse<(Duration, u32, u64)>>,
     stamps: u64,
-    /// Readable UDP sockets in mode [`WatchMode::Readable`].
+    /// Readable UDP sockets and listeners in mode [`WatchMode::Readable`].
     readable: BTreeSet<SocketId>,
     lingering: usize,
     pending: Vec<Wake>,
@@ -124,6 +153,10 @@ pub struct EmulatedDriver {
 
 fn code(error: &io::Error) -> i32 {
     error.raw_os_error().unwrap_or(libc::EIO)
+}
+
+fn nanos(time: Duration) -> Nanos {
+    Nanos::try_from(time.as_nanos()).unwrap_or(Nanos::MAX)
 }
 
 fn os(code: i32) -> io::Error {
@@ -140,6 +173,9 @@ impl EmulatedDriver {
         let offset = traffic.elapsed().saturating_sub(inner.now());
         EmulatedDriver {
             inner,
+            uses_links: false,
+            worker: traffic.emulation().map_or(0, |network| network.links().add_worker()),
+            drops: Drops::default(),
             traffic,
             offset,
             instances: FxHashMap::default(),
@@ -184,6 +220,10 @@ impl EmulatedDriver {
             Transport::Tcp => SocketKind::Plain,
             Transport::Udp => {
                 let watches_inbox = instance.position > 0 || !instance.receive.is_open(&self.traffic);
+                if self.traffic.emulation().is_some_and(|network| network.has_own_links(instance.position)) {
+                    // Bursts reach the real socket before the downlink has spread them out. A smaller buffer works too.
+                    let _ = self.inner.set_option(socket, &SocketOption::ReceiveBuffer(BURST_BYTES));
+                }
                 SocketKind::Datagram(Box::new(DatagramSocket { watches_inbox, ..DatagramSocket::default() }))
             }
         };
@@ -197,7 +237,10 @@ impl EmulatedDriver {
             send_at: None,
             receive_at: None,
             options: tcp::Options::default(),
+            tag: Tag::new(self.worker, socket),
             accepted: None,
+            listener: None,
+            unread: Vec::new(),
             lingers: None,
             kind,
         };
@@ -208,7 +251,8 @@ impl EmulatedDriver {
     fn schedule(&mut self, socket: SocketId) {
         let Some(entry) = self.sockets[socket.0 as usize].as_mut() else { return };
         let own = match &entry.kind {
-            SocketKind::Plain => None,
+            SocketKind::Plain | SocketKind::Listener(_) => None,
+            SocketKind::Unidentified(deadline) => Some(*deadline),
             SocketKind::Stream(stream) => stream.next(),
             SocketKind::Datagram(datagrams) => datagrams.next(),
         };
@@ -229,16 +273,49 @@ impl EmulatedDriver {
         }
     }
 
-    fn path_between(&mut self, from: u32, to: u32) -> &mut DatagramPath {
+    fn path_between(&mut self, ends: (u32, u32), portion: Portion) -> &mut DatagramPath {
         let network = self.traffic.emulation().expect("only a network has positions");
-        self.paths.entry((from, to)).or_insert_with(|| DatagramPath::new(network, from, to))
+        let path =
+            self.paths.entry((ends, portion)).or_insert_with(|| DatagramPath::new(network, ends, portion));
+        self.uses_links |= !path.way.stages.is_empty();
+        path
     }
 
-    /// The emulated peer at an address, if there is one.
+    /// Makes the end of a connection that belongs to the instance `here`.
+    fn new_stream(
+        &mut self,
+        side: Side,
+        (here, there): (u32, u32),
+        peer: SocketAddr,
+        options: tcp::Options,
+        now: Duration,
+    ) -> SocketKind {
+        let server = if side == Side::Server { here } else { there };
+        let is_tunnel = self.traffic.emulation().is_some_and(|network| network.has_own_links(server));
+        let [forth, back] =
+            if is_tunnel { [Portion::BeforeDownlink, Portion::Downlink] } else { [Portion::Whole; 2] };
+        let random = self.path_between((here, there), forth).stream();
+        let ways = Side::BOTH.map(|from| {
+            let (ends, portion) = if from == side { ((here, there), forth) } else { ((there, here), back) };
+            self.path_between(ends, portion).way.clone()
+        });
+        let mut stream = EmulatedStream::new(now, peer, Directions { ways, random }, options);
+        if is_tunnel {
+            stream.use_tunnel(side);
+            self.uses_links = true;
+        }
+        SocketKind::Stream(Box::new(stream))
+    }
+
+    fn position(&self, owner: Owner) -> u32 {
+        self.instances.get(&owner).map_or(0, |instance| instance.position)
+    }
+
+    /// The positions of an instance and of the one at an address, which may be the same.
     fn peer_of(&self, owner: Owner, address: SocketAddr) -> Option<(u32, u32)> {
         let here = self.instances.get(&owner)?.position;
         let there = self.traffic.emulation().filter(|_| here > 0)?.position_of(address, here)?;
-        (there != here).then_some((here, there))
+        Some((here, there))
     }
 
     /// Reports the readable sockets in mode [`WatchMode::Readable`].
@@ -246,12 +323,14 @@ impl EmulatedDriver {
         let (sockets, pending) = (&self.sockets, &mut self.pending);
         self.readable.retain(|socket| {
             let entry = sockets.get(socket.0 as usize).and_then(Option::as_deref);
-            let Some(EmulatedSocket { owner, lingers: None, kind: SocketKind::Datagram(datagrams), .. }) =
-                entry
-            else {
+            let Some(EmulatedSocket { owner, lingers: None, kind, .. }) = entry else {
                 return false;
             };
-            let readable = datagrams.readable(now);
+            let readable = match kind {
+                SocketKind::Datagram(datagrams) => datagrams.readable(now),
+                SocketKind::Listener(listener) => !listener.ready.is_empty(),
+                _ => false,
+            };
             if readable {
                 let (owner, socket) = (*owner, *socket);
                 pending.push(Wake::Socket { owner, socket, readable, writable: false });
@@ -263,6 +342,7 @@ impl EmulatedDriver {
     // ---- timers -------------------------------------------------------------------------
 
     fn run_timers(&mut self, now: Duration) {
+        self.run_links(now);
         while let Some(&Reverse((at, socket, stamp))) = self.timers.peek() {
             if at > now {
                 return;
@@ -284,12 +364,15 @@ impl EmulatedDriver {
         call: impl FnOnce(&mut EmulatedStream, &mut Surroundings<'_>) -> T,
     ) -> Option<T> {
         let now = self.time();
-        let SocketKind::Stream(stream) = &mut self.sockets.get_mut(socket.0 as usize)?.as_mut()?.kind else {
+        self.run_links(now);
+        let EmulatedSocket { kind: SocketKind::Stream(stream), tag, .. } =
+            self.sockets.get_mut(socket.0 as usize)?.as_deref_mut()?
+        else {
             return None;
         };
         let (system, network) = (&mut *self.inner, self.traffic.emulation()?);
         let (faults, scratch) = (&self.faults, &mut self.scratch);
-        let around = &mut Surroundings { system, socket, network, faults, scratch, now };
+        let around = &mut Surroundings { system, socket, tag, network, faults, scratch, now };
         // Earlier events must not see the call.
         stream.advance(around);
         let result = call(stream, around);
@@ -304,12 +387,33 @@ impl EmulatedDriver {
         let mut writable = entry.send_at.take_if(|at| *at <= now).is_some();
         let mut gone = entry.lingers.is_some_and(|at| at <= now);
         let lingers = entry.lingers.is_some();
+        self.identify(socket, &mut entry, now);
+        let mut offered_at = None;
         match &mut entry.kind {
-            SocketKind::Plain => {}
+            SocketKind::Plain => offered_at = entry.listener.take(),
+            SocketKind::Unidentified(_) => {}
+            SocketKind::Listener(listener) => {
+                readable = !listener.ready.is_empty();
+                if readable && entry.watch == Some(WatchMode::Readable) {
+                    self.readable.insert(socket);
+                }
+            }
             SocketKind::Stream(stream) => {
                 let network = self.traffic.emulation().expect("only a network has emulated streams");
                 let (system, faults, scratch) = (&mut *self.inner, &self.faults, &mut self.scratch);
-                stream.step(&mut Surroundings { system, socket, network, faults, scratch, now });
+                stream.step(&mut Surroundings {
+                    system,
+                    socket,
+                    tag: &entry.tag,
+                    network,
+                    faults,
+                    scratch,
+                    now,
+                });
+                if entry.listener.is_some() && stream.dial == DialState::Failed {
+                    return self.close_inner(socket, Some(entry));
+                }
+                offered_at = entry.listener.take_if(|_| stream.dial == DialState::Open);
                 gone |= stream.is_delivered();
                 // The model ends a connection over which nothing passes.
                 let stuck_until =
@@ -324,7 +428,7 @@ impl EmulatedDriver {
                     // Only a socket with a fixed peer learns the fate of an earlier datagram.
                     datagrams.error = refused.filter(|_| datagrams.peer.is_some()).or(datagrams.error);
                 }
-                gone |= lingers && datagrams.out.is_empty();
+                gone |= lingers && datagrams.out.is_empty() && !entry.tag.has_packets();
                 if !datagrams.read_reported && datagrams.readable(now) {
                     datagrams.read_reported = true;
                     readable = true;
@@ -343,6 +447,9 @@ impl EmulatedDriver {
             self.pending.push(Wake::Socket { owner: entry.owner, socket, readable, writable });
         }
         self.put(socket, entry);
+        if let Some(listener) = offered_at {
+            self.offer(listener, socket, now);
+        }
     }
 
     /// Closes the system's socket, whose entry has been taken out.
@@ -364,7 +471,7 @@ impl EmulatedDriver {
     /// Passes a datagram to the system. If that fails, the datagram is lost. Returns the code if the peer
     /// refused it.
     fn send_now(&mut self, socket: SocketId, peer: SocketAddr, bytes: &[u8]) -> Option<i32> {
-        let error = self.inner.send_to(socket, bytes, peer).err()?;
+        let error = self.inner.post_to(socket, bytes, peer).err()?;
         tracing::debug!(%peer, %error, "datagram lost");
         (error.kind() == ErrorKind::ConnectionRefused).then(|| code(&error))
     }

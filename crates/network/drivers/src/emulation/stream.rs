@@ -1,6 +1,11 @@
 //! An emulated connection, as its dialling end keeps it. The model of TCP has both ends: the program is the client,
 //! and the real socket stands in for the server. It takes the bytes that have arrived in the model, and supplies those
 //! of the other direction.
+//!
+//! If the server's splayd applies its access link, each end runs its own half of the model instead, and the real connection is a
+//! [`tunnel`] for their segments.
+
+mod tunnel;
 
 use std::io::{self, ErrorKind};
 use std::net::{Shutdown, SocketAddr};
@@ -9,19 +14,17 @@ use std::time::Duration;
 
 use splay_model::faults::Fault;
 use splay_model::seed::SplitMix64;
-use splay_model::topology::NetworkPath;
 use splay_tcp_model::Nanos;
-use splay_tcp_model::link_queue::MTU_BYTES;
 use splay_tcp_model::tcp::Side::{Client, Server};
 use splay_tcp_model::tcp::{self, Admission, Connection, Handshake, Options, Side, State};
 
 use super::datagrams::{packet_latency, packet_loss};
+use super::links::{Cargo, Tag};
 use super::traffic::EmulatedNetwork;
-use super::{code, os, would_block};
+use super::way::Way;
+use super::{code, nanos, os, would_block};
 use crate::driver::{Driver, OptionName, SocketId, SocketOption, WatchMode};
-
-/// Bytes for which a flow reserves limited links at a time. They keep its share while its worker is late.
-const TURN_BYTES: usize = 8 * MTU_BYTES;
+use tunnel::Tunnel;
 
 /// Progress of a connection attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +41,7 @@ pub(super) enum DialState {
 pub(super) struct Surroundings<'a> {
     pub(super) system: &'a mut dyn Driver,
     pub(super) socket: SocketId,
+    pub(super) tag: &'a Tag,
     pub(super) network: &'a EmulatedNetwork,
     pub(super) faults: &'a [Fault],
     pub(super) scratch: &'a mut [u8],
@@ -47,56 +51,52 @@ pub(super) struct Surroundings<'a> {
 /// The two directions between two instances, by the side that sends.
 #[derive(Debug)]
 pub(super) struct Directions {
-    pub(super) positions: [u32; 2],
-    pub(super) paths: [Rc<NetworkPath>; 2],
+    pub(super) ways: [Rc<Way>; 2],
     pub(super) random: SplitMix64,
 }
 
 struct Route<'a> {
     directions: &'a mut Directions,
+    tag: &'a Tag,
     network: &'a EmulatedNetwork,
     faults: &'a [Fault],
     server: Options,
 }
 
-fn nanos(time: Duration) -> Nanos {
-    Nanos::try_from(time.as_nanos()).unwrap_or(Nanos::MAX)
-}
-
-impl Route<'_> {
-    fn ends(&self, from: Side) -> (u32, u32) {
-        (self.directions.positions[from as usize], self.directions.positions[from.peer() as usize])
-    }
-
-    fn path(&self, from: Side) -> &NetworkPath {
-        &self.directions.paths[from as usize]
-    }
-}
-
 impl tcp::Path for Route<'_> {
-    fn queue_limit(&mut self, from: Side) -> Option<u32> {
-        let path = self.path(from);
-        (!path.links.is_empty()).then(|| path.queue_packets.unwrap_or(tcp::DEFAULT_QUEUE_SEGMENTS))
+    fn is_limited(&mut self, from: Side) -> bool {
+        !self.directions.ways[from as usize].stages.is_empty()
     }
 
-    fn reserve(&mut self, from: Side, now: Nanos, bytes: usize) -> Nanos {
-        nanos(self.network.reserve(self.path(from), self.ends(from), Duration::from_nanos(now), bytes))
+    fn enter_links(&mut self, from: Side, now: Nanos, ticket: u32, bytes: usize) {
+        self.network.links().send(
+            now,
+            &self.directions.ways[from as usize],
+            bytes,
+            self.tag,
+            Cargo::Segment(from, ticket),
+        );
     }
 
     fn loses(&mut self, from: Side) -> bool {
-        let loss = packet_loss(self.path(from), self.faults, self.ends(from));
+        let way = &self.directions.ways[from as usize];
+        let loss = way.latency.map_or(0.0, |_| packet_loss(way, self.faults));
         loss > 0.0 && self.directions.random.unit() < loss
     }
 
     fn delay(&mut self, from: Side) -> Nanos {
-        let (latency, ends) = (self.path(from).latency, self.ends(from));
-        nanos(packet_latency(latency, self.faults, ends, &mut self.directions.random))
+        let Directions { ways, random } = self.directions;
+        let way = &ways[from as usize];
+        way.latency.map_or(0, |latency| nanos(packet_latency(latency, self.faults, way.ends, random)))
     }
 
     fn admit(&mut self, step: Handshake) -> Admission {
-        let (from, to) = self.ends(Client);
+        let (from, to) = self.directions.ways[Client as usize].ends;
         let refuses = |fault: &Fault| matches!(fault, Fault::Refuse(between) if between.covers(from, to));
-        if step == Handshake::Request && (self.network.is_behind_nat(to) || self.faults.iter().any(refuses)) {
+        if step == Handshake::Request
+            && from != to
+            && (self.network.is_behind_nat(to) || self.faults.iter().any(refuses))
+        {
             Admission::Refuse
         } else {
             Admission::Accept(self.server)
@@ -119,10 +119,15 @@ struct RealSocket {
     is_reset: bool,
 }
 
-/// A connection that an instance has dialled.
+/// A connection that an instance has dialled, or has accepted through a tunnel.
 #[derive(Debug)]
 pub(super) struct EmulatedStream {
+    /// The program's end.
+    side: Side,
+    /// The real address of the peer.
     address: SocketAddr,
+    /// `None`: the real connection carries the program's own bytes.
+    tunnel: Option<Tunnel>,
     pub(super) dial: DialState,
     directions: Directions,
     connection: Connection,
@@ -148,9 +153,11 @@ impl EmulatedStream {
         options: Options,
     ) -> EmulatedStream {
         let (segment_bytes, timeout) = (tcp::SEGMENT_BYTES, nanos(tcp::CONNECTION_TIMEOUT));
-        let config = tcp::Config { segment_bytes, timeout, turn_bytes: TURN_BYTES };
+        let config = tcp::Config { segment_bytes, timeout };
         EmulatedStream {
+            side: Client,
             address,
+            tunnel: None,
             dial: DialState::Modelled,
             directions,
             connection: Connection::new(nanos(now), config, options),
@@ -165,9 +172,16 @@ impl EmulatedStream {
         }
     }
 
+    /// Leaves the peer's half of a new connection to its splayd.
+    pub(super) fn use_tunnel(&mut self, side: Side) {
+        self.connection.make_remote(side.peer());
+        (self.side, self.real.has_input) = (side, true);
+        self.tunnel = Some(if side == Client { Tunnel::Unneeded } else { Tunnel::Open });
+    }
+
     /// Positions of the dialling and of the accepting instance.
     pub(super) fn positions(&self) -> [u32; 2] {
-        self.directions.positions
+        self.directions.ways[Client as usize].ends.into()
     }
 
     pub(super) fn is_dialling(&self) -> bool {
@@ -177,7 +191,7 @@ impl EmulatedStream {
     // ---- the program's calls; a step follows each ---------------------------------------
 
     pub(super) fn set_options(&mut self, options: Options) {
-        *self.connection.options(Client) = options;
+        *self.connection.options(self.side) = options;
     }
 
     /// Returns the pending error once.
@@ -190,37 +204,37 @@ impl EmulatedStream {
         if self.is_broken || self.write_closed {
             return Err(os(libc::EPIPE));
         }
-        let room = if self.is_dialling() { 0 } else { self.connection.room(Client) };
+        let room = if self.is_dialling() { 0 } else { self.connection.room(self.side) };
         self.waits_to_write |= room <= data.len();
         if room == 0 && !data.is_empty() {
             return would_block();
         }
-        self.connection.write(Client, data[..data.len().min(room)].into());
+        self.connection.write(self.side, data[..data.len().min(room)].into());
         Ok(data.len().min(room))
     }
 
     pub(super) fn receive(&mut self, now: Duration, buffer: &mut [u8]) -> io::Result<usize> {
-        let unread = self.connection.unread(Client);
+        let unread = self.connection.unread(self.side);
         // Bytes or an end that this call leaves are reported again.
         self.read_reported &= unread == 0 && self.is_readable();
-        if unread == 0 && !self.connection.has_ended(Client) {
+        if unread == 0 && !self.connection.has_ended(self.side) {
             self.check()?;
             return if self.is_broken || self.read_closed { Ok(0) } else { would_block() };
         }
         let count = unread.min(buffer.len());
-        self.connection.read(nanos(now), Client, count, |unread| _ = unread.read(&mut buffer[..count]));
+        self.connection.read(nanos(now), self.side, count, |unread| _ = unread.read(&mut buffer[..count]));
         Ok(count)
     }
 
     pub(super) fn shutdown(&mut self, how: Shutdown) -> io::Result<()> {
-        if self.is_broken || self.is_dialling() || self.connection.is_over(Client) {
+        if self.is_broken || self.is_dialling() || self.connection.is_over(self.side) {
             return Err(os(libc::ENOTCONN));
         }
         self.read_closed |= how != Shutdown::Write;
         self.write_closed |= how != Shutdown::Read;
         match (self.read_closed, self.write_closed) {
-            (true, true) => self.connection.shut_down(Client),
-            (false, true) => self.connection.finish(Client),
+            (true, true) => self.connection.shut_down(self.side),
+            (false, true) => self.connection.finish(self.side),
             (_, false) => {}
         }
         Ok(())
@@ -228,7 +242,7 @@ impl EmulatedStream {
 
     /// `resets`: the program has asked for a reset.
     pub(super) fn close(&mut self, now: Duration, resets: bool) {
-        if resets { self.connection.abort(Client) } else { self.connection.close(nanos(now), Client) }
+        if resets { self.connection.abort(self.side) } else { self.connection.close(nanos(now), self.side) }
     }
 
     /// Resets the connection at both ends at once.
@@ -243,35 +257,40 @@ impl EmulatedStream {
     pub(super) fn is_readable(&self) -> bool {
         self.is_broken
             || self.read_closed
-            || self.connection.unread(Client) > 0
-            || self.connection.has_ended(Client)
+            || self.connection.unread(self.side) > 0
+            || self.connection.has_ended(self.side)
     }
 
     pub(super) fn is_writable(&self) -> bool {
         self.is_broken
             || self.write_closed
-            || (self.dial == DialState::Open && self.connection.wakes_writer(Client))
+            || (self.dial == DialState::Open && self.connection.wakes_writer(self.side))
     }
 
     /// Whether the peer does not read the program's bytes.
     pub(super) fn is_stuck(&self) -> bool {
-        self.real.is_full
+        if self.tunnel.is_some() { self.connection.is_blocked(self.side) } else { self.real.is_full }
     }
 
     pub(super) fn is_acknowledged(&self) -> bool {
-        self.connection.is_acknowledged(Client) && self.connection.unread(Server) == 0
+        self.connection.is_acknowledged(self.side) && self.connection.unread(self.side.peer()) == 0
     }
 
     /// Whether the peer has learnt all that it will about a closed connection.
     pub(super) fn is_delivered(&self) -> bool {
-        self.dial != DialState::Open
-            || self.real.output_has_ended
-            || (self.is_broken && self.next().is_none())
+        match self.tunnel {
+            _ if self.dial != DialState::Open => true,
+            Some(tunnel) => tunnel == Tunnel::Closed || self.connection.has_said_all(self.side),
+            None => {
+                self.real.output_has_ended
+                    || (self.is_broken && self.next().is_none() && !self.connection.has_segments_in_links())
+            }
+        }
     }
 
     /// Whether closing the real socket must reset it, because the peer would take a part of the stream for all of it.
     pub(super) fn needs_reset(&self) -> bool {
-        self.real.is_reset || !self.real.output_has_ended
+        self.tunnel.is_none() && (self.real.is_reset || !self.real.output_has_ended)
     }
 
     /// Time of the next event that the system does not report.
@@ -296,11 +315,18 @@ impl EmulatedStream {
 
     /// Advances the model, and exchanges bytes with the real socket.
     pub(super) fn step(&mut self, around: &mut Surroundings<'_>) {
+        if self.tunnel.is_some() {
+            return self.step_tunnel(around);
+        }
         while self.dial != DialState::Failed {
             self.advance(around);
             match (self.dial, self.connection.state(Client)) {
                 (_, State::Failed(failure)) => self.fail(failure.code()),
-                (DialState::Modelled, State::Open) => self.dial_system(around),
+                (DialState::Modelled, State::Open) => {
+                    self.dial = DialState::Sent;
+                    let answer = self.dial_system(around);
+                    self.take_answer(answer);
+                }
                 _ => {}
             }
             if self.dial != DialState::Open {
@@ -315,11 +341,29 @@ impl EmulatedStream {
 
     /// Handles the events of the model that are due.
     pub(super) fn advance(&mut self, around: &Surroundings<'_>) {
-        let server = self.server_options(around.network);
-        *self.connection.options(Server) = server;
-        let Surroundings { network, faults, .. } = *around;
-        let mut route = Route { directions: &mut self.directions, network, faults, server };
-        self.connection.advance(nanos(around.now), &mut route);
+        if self.tunnel.is_none() {
+            *self.connection.options(Server) = self.server_options(around.network);
+        }
+        let (connection, mut route) = self.with_route(around);
+        connection.advance(nanos(around.now), &mut route);
+    }
+
+    /// Handles a segment that has left the limited links.
+    pub(super) fn take_segment(
+        &mut self,
+        around: &Surroundings<'_>,
+        from: Side,
+        ticket: u32,
+        has_arrived: bool,
+    ) {
+        let (connection, mut route) = self.with_route(around);
+        connection.leave_links(nanos(around.now), from, ticket, has_arrived, &mut route);
+        connection.advance(nanos(around.now), &mut route);
+    }
+
+    fn with_route<'a>(&'a mut self, around: &'a Surroundings<'_>) -> (&'a mut Connection, Route<'a>) {
+        let (Surroundings { tag, network, faults, .. }, server) = (around, *self.connection.options(Server));
+        (&mut self.connection, Route { directions: &mut self.directions, tag, network, faults, server })
     }
 
     /// The options of the accepting end. They are unknown if it is on another machine, but protocols usually turn
@@ -333,7 +377,7 @@ impl EmulatedStream {
 
     fn fail(&mut self, code: i32) {
         if !std::mem::replace(&mut self.is_broken, true) {
-            let has_ended = self.connection.has_ended(Client) && code == libc::ECONNRESET;
+            let has_ended = self.connection.has_ended(self.side) && code == libc::ECONNRESET;
             self.error = Some(if has_ended { libc::EPIPE } else { code });
             (self.read_reported, self.waits_to_write) = (false, true);
         }
@@ -342,14 +386,13 @@ impl EmulatedStream {
         }
     }
 
-    fn dial_system(&mut self, around: &mut Surroundings<'_>) {
+    fn dial_system(&mut self, around: &mut Surroundings<'_>) -> io::Result<()> {
         let (system, socket) = (&mut *around.system, around.socket);
-        self.dial = DialState::Sent;
         // The model has decided when bytes leave.
         let connected = system.set_option(socket, &SocketOption::NoDelay(true));
         let connected = connected.and_then(|()| system.connect(socket, self.address));
         self.real.address = system.local_address(socket).ok();
-        self.take_answer(system.watch(socket, WatchMode::Edge).and(connected));
+        system.watch(socket, WatchMode::Edge).and(connected)
     }
 
     fn take_answer(&mut self, answer: io::Result<()>) {

@@ -9,13 +9,15 @@ use std::time::{Duration, Instant};
 use splay_model::Node;
 use splay_model::access::Access;
 use splay_model::groups::Groups;
+use splay_model::queues::Queues;
 use splay_model::seed::Seed;
 use splay_model::token_bucket::TokenBucket;
 use splay_model::topology::{LinkLoad, NetworkPath, PathTable, Topology, access_links};
 
+use splay_tcp_model::links::{LinkId, Stage};
 use splay_tcp_model::tcp;
 
-use super::links::Links;
+use super::links::SharedLinks;
 
 /// Identifies a connection at both ends: the address of the dialling socket, and the port that it has dialled.
 pub(super) type ConnectionKey = (SocketAddr, u16);
@@ -76,15 +78,16 @@ impl JobTraffic {
     /// Load that the instances here have put on links with a capacity since the last call; `None`: there was
     /// none, neither now nor then.
     pub fn loads(&self) -> Option<Vec<LinkLoad>> {
-        let network = self.emulation.as_ref()?;
-        lock(&network.links).loads(self.elapsed())
+        let SharedLinks { links, shares, .. } = &mut *self.emulation.as_ref()?.links();
+        shares.loads(self.elapsed(), links)
     }
 
     /// Takes the sums of all machines' loads, this one's included, on links that several use. The instances
     /// here then keep to their part.
     pub fn share(&self, sums: &[LinkLoad]) {
         if let Some(network) = &self.emulation {
-            lock(&network.links).share(sums);
+            let SharedLinks { links, shares, .. } = &mut *network.links();
+            shares.share(sums, links);
         }
     }
 
@@ -151,7 +154,9 @@ pub struct EmulatedNetwork {
     ways: Option<Mutex<PathTable>>,
     /// Faults may affect every connection.
     follows_all: bool,
-    links: Mutex<Links>,
+    links: Mutex<SharedLinks>,
+    /// If each splayd applies its own nodes' access links: the number of instances at each site.
+    populations: Option<BTreeMap<u32, u32>>,
     /// Options of the accepted sockets of this process, for the ends that have dialled them.
     accepted: Mutex<BTreeMap<ConnectionKey, tcp::Options>>,
 }
@@ -204,7 +209,39 @@ impl EmulatedNetwork {
         Some(EmulatedNetwork { access, ..network })
     }
 
-    fn access(&self, position: u32) -> Access {
+    pub fn with_queues(self, queues: Queues) -> EmulatedNetwork {
+        EmulatedNetwork { links: Mutex::new(SharedLinks::new(queues, self.seed)), ..self }
+    }
+
+    /// Leaves each node's access link to the process that hosts it. All processes of the job must do the same.
+    pub fn with_own_links(self) -> EmulatedNetwork {
+        let mut populations = BTreeMap::new();
+        self.sites.iter().for_each(|site| *populations.entry(*site).or_default() += 1);
+        EmulatedNetwork { populations: Some(populations), ..self }
+    }
+
+    /// The uplinks and the downlinks that only a node's own process applies. They include those of a site that it has to itself.
+    pub(super) fn own_links(&self, position: u32) -> [Vec<Stage>; 2] {
+        let Some(populations) = self.populations.as_ref().filter(|_| self.has_site(position)) else {
+            return Default::default();
+        };
+        let (site, access) = (self.sites[position as usize - 1], self.access(position));
+        let of_site = self
+            .ways
+            .as_ref()
+            .filter(|_| populations[&site] == 1)
+            .map(|ways| lock(ways).access_links(site as usize));
+        let [site_up, site_down] = of_site.unwrap_or_default().map(|link| link.as_ref().map(Stage::from));
+        let up = access.up_bps.map(|rate| Stage::new(LinkId::Up(position), rate));
+        let down = access.down_bps.map(|rate| Stage::new(LinkId::Down(position), rate));
+        [[up, site_up], [site_down, down]].map(|links| links.into_iter().flatten().collect())
+    }
+
+    pub(super) fn has_own_links(&self, position: u32) -> bool {
+        self.own_links(position).iter().any(|links| !links.is_empty())
+    }
+
+    pub(super) fn access(&self, position: u32) -> Access {
         self.access.get((position as usize).wrapping_sub(1)).copied().unwrap_or_default()
     }
 
@@ -222,14 +259,19 @@ impl EmulatedNetwork {
             seed,
             ways: None,
             follows_all: true,
-            links: Mutex::default(),
+            links: Mutex::new(SharedLinks::new(Queues::default(), seed)),
+            populations: None,
             accepted: Mutex::default(),
         }
     }
 
-    /// Whether an instance has a site.
+    pub(super) fn has_site(&self, position: u32) -> bool {
+        (1..=self.sites.len()).contains(&(position as usize))
+    }
+
+    /// Whether an instance has a site and an address.
     pub(super) fn knows(&self, position: u32) -> bool {
-        self.address(position).is_some() && self.sites.len() >= position as usize
+        self.address(position).is_some() && self.has_site(position)
     }
 
     fn book(&self) -> RwLockReadGuard<'_, AddressBook> {
@@ -259,18 +301,10 @@ impl EmulatedNetwork {
         })
     }
 
-    /// The way between two instances.
-    pub(super) fn way(&self, from: u32, to: u32) -> NetworkPath {
+    /// The path between the sites of two instances.
+    pub(super) fn path(&self, from: u32, to: u32) -> NetworkPath {
         let site = |position: u32| self.sites[position as usize - 1] as usize;
-        if from == to {
-            return NetworkPath::DIRECT;
-        }
-        let ways = self.ways.as_ref();
-        let mut way = ways.map_or(NetworkPath::DIRECT, |ways| lock(ways).between(site(from), site(to)));
-        // The topology numbers its links upwards from 0, so access links take the highest numbers.
-        way.links.extend(self.access(from).up_bps.map(|rate| (u32::MAX - 2 * from, rate)));
-        way.links.extend(self.access(to).down_bps.map(|rate| (u32::MAX - 2 * to + 1, rate)));
-        way
+        self.ways.as_ref().map_or(NetworkPath::DIRECT, |ways| lock(ways).between(site(from), site(to)))
     }
 
     /// Whether connections to an instance are emulated even if their path has no effect.
@@ -295,15 +329,8 @@ impl EmulatedNetwork {
         self.seed
     }
 
-    /// Queues bytes from one instance to another for the links on their way. Returns when they have passed.
-    pub(super) fn reserve(
-        &self,
-        way: &NetworkPath,
-        ends: (u32, u32),
-        now: Duration,
-        bytes: usize,
-    ) -> Duration {
-        if way.links.is_empty() { now } else { lock(&self.links).reserve(way, ends, now, bytes) }
+    pub(super) fn links(&self) -> MutexGuard<'_, SharedLinks> {
+        lock(&self.links)
     }
 }
 
@@ -325,7 +352,7 @@ mod tests {
         assert_eq!((at("192.0.2.1:112"), at("192.0.2.2:101"), at("192.0.2.2:99")), (Some(2), Some(3), None));
         assert_eq!((at("127.0.0.1:110"), at("[::ffff:192.0.2.2]:100")), (Some(2), Some(3)));
         assert!(network.is_own(2, 112) && !network.is_own(2, 113) && !network.knows(4) && !network.knows(0));
-        assert_eq!(network.way(1, 2).latency, Duration::from_millis(9));
+        assert_eq!(network.path(1, 2).latency, Duration::from_millis(9));
     }
 
     #[test]
@@ -343,11 +370,11 @@ mod tests {
         traffic.set_nodes(&nodes(("192.0.2.9", 100)));
         assert_eq!((at("192.0.2.2:300"), at("192.0.2.9:100")), (None, Some(3)));
         assert_eq!(traffic.site(3), site);
-        assert_eq!(traffic.emulation().unwrap().way(1, 3).latency, Duration::from_millis(9));
+        assert_eq!(traffic.emulation().unwrap().path(1, 3).latency, Duration::from_millis(9));
     }
 
     #[test]
-    fn links_are_shared_by_all_that_cross_them() {
+    fn a_spoke_belongs_to_the_only_node_at_its_site() {
         let star = r#"<topology><vertices><vertex int_idx="0" role="gateway"/>
             <vertex int_idx="1" role="virtnode" int_vn="1"/><vertex int_idx="2" role="virtnode" int_vn="2"/>
             <vertex int_idx="3" role="virtnode" int_vn="3"/></vertices><edges>
@@ -357,12 +384,10 @@ mod tests {
             <specs><client-stub dbl_plr="0" dbl_kbps="800" int_delayms="1" int_qlen="10"/></specs></topology>"#;
         let nodes = [node("192.0.2.1", 1), node("192.0.2.2", 1), node("192.0.2.3", 1)];
         let topology = Arc::new(Topology::parse(star).unwrap());
-        let network = EmulatedNetwork::new(topology, &nodes, 1, vec![0, 1, 2], Seed::new(1));
-        let (second, third, now) = (network.way(1, 2), network.way(1, 3), Duration::from_secs(1));
-        assert_eq!(network.reserve(&second, (1, 2), now, 10_000), now + Duration::from_millis(100));
-        // Both paths cross the first link.
-        assert_eq!(network.reserve(&third, (1, 3), now, 5_000), now + Duration::from_millis(150));
-        let back = network.way(2, 1);
-        assert_eq!(network.reserve(&back, (2, 1), now, 1_000), now + Duration::from_millis(10));
+        let network = EmulatedNetwork::new(topology, &nodes, 1, vec![0, 1, 1], Seed::new(1)).with_own_links();
+        assert_eq!([1, 2, 3].map(|position| network.has_own_links(position)), [true, false, false]);
+        let [up, down] = network.own_links(1).map(|links| links[0].id);
+        assert_eq!(up, LinkId::Link(network.path(1, 2).links[0].number));
+        assert_eq!(down, LinkId::Link(network.path(3, 1).links[1].number));
     }
 }

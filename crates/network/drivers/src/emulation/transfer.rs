@@ -5,10 +5,15 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use splay_model::access::NatMappings;
+use splay_model::drops::DropCause;
+use splay_tcp_model::packet_size::datagram_size;
 
 use super::datagrams::Delivery;
-use super::{EmulatedDriver, EmulatedSocket, SCRATCH_BYTES, SocketKind, os, would_block};
-use crate::driver::{Family, SocketId};
+use super::links::Cargo;
+use super::traffic::Direction;
+use super::way::Portion;
+use super::{EmulatedDriver, EmulatedSocket, SCRATCH_BYTES, SocketKind, nanos, os, would_block};
+use crate::driver::{Family, Owner, SocketId};
 
 /// Size of the largest datagram of IPv4. The system itself refuses larger ones.
 const MAX_DATAGRAM_BYTES: usize = 65_507;
@@ -31,8 +36,7 @@ impl EmulatedDriver {
         }
     }
 
-    /// Handles a datagram from the system. It waits for rates, and for the network if the sender could not
-    /// know its path.
+    /// Handles a datagram from the system. It waits for rates, and for the part of its path that the sender has left out.
     pub(super) fn accept_datagram(
         &mut self,
         socket: SocketId,
@@ -41,7 +45,7 @@ impl EmulatedDriver {
         bytes: &[u8],
     ) {
         if self.nat_towards(socket, from).is_some_and(|mappings| !mappings.admits((), from, now)) {
-            return;
+            return self.drops.add(DropCause::Nat, 1);
         }
         let Some(owner) = self.entry(socket).map(|entry| entry.owner) else { return };
         let Some(instance) = self.instances.get_mut(&owner) else { return };
@@ -52,22 +56,53 @@ impl EmulatedDriver {
         if let Some(held) = held {
             self.report_limit(owner, &held, bytes.len());
         }
-        let Some(due) = at else { return };
-        let mut delivery = Delivery::at(due, bytes);
-        if let Some((here, there)) = self.peer_of(owner, from) {
-            let (traffic, faults) = (self.traffic.clone(), self.faults.clone());
-            let network = traffic.emulation().expect("only a network has peers");
-            let port = self.inner.local_address(socket).map_or(0, |local| local.port());
-            if !network.is_own(here, port) {
-                let Some(passed) = self.path_between(there, here).pass(network, &faults, due, bytes) else {
-                    return;
-                };
-                delivery = passed;
-            }
-        }
-        if let Some(EmulatedSocket { kind: SocketKind::Datagram(datagrams), .. }) = self.entry(socket) {
+        let Some(due) = at else { return self.drops.add(DropCause::RateLimit, 1) };
+        let (here, there) = self.datagram_ends(owner, from);
+        let port = || self.inner.local_address(socket).map_or(0, |local| local.port());
+        let was_hidden =
+            there > 0 && self.traffic.emulation().is_some_and(|network| !network.is_own(here, port()));
+        let portion = if was_hidden { Portion::AfterUplink } else { Portion::Downlink };
+        if let Some(delivery) =
+            self.pass_datagram(socket, ((there, here), portion), (Direction::Receive, from), due, bytes)
+            && let Some(datagrams) = self.datagrams(socket)
+        {
             datagrams.inbox.take(&delivery, from);
         }
+    }
+
+    /// The positions of an instance and of the peer of its datagram; 0: unknown.
+    fn datagram_ends(&self, owner: Owner, peer: SocketAddr) -> (u32, u32) {
+        let is_itself =
+            || self.instances.get(&owner).is_some_and(|instance| instance.looped_port == Some(peer.port()));
+        self.peer_of(owner, peer).unwrap_or_else(|| {
+            let here = self.position(owner);
+            (here, if is_itself() { here } else { 0 })
+        })
+    }
+
+    /// Sends a datagram along a way. Returns `None` if it's lost, or if limited links will hand it to its socket later.
+    fn pass_datagram<'a>(
+        &mut self,
+        socket: SocketId,
+        (ends, portion): ((u32, u32), Portion),
+        (direction, peer): (Direction, SocketAddr),
+        at: Duration,
+        bytes: &'a [u8],
+    ) -> Option<Delivery<'a>> {
+        if ends.0 == ends.1 {
+            return Some(Delivery::at(at, bytes));
+        }
+        let faults = self.faults.clone();
+        let path = self.path_between(ends, portion);
+        if path.way.stages.is_empty() {
+            let delivery = path.pass(&faults, at, bytes);
+            self.drops.add(DropCause::Loss, delivery.is_none().into());
+            return delivery;
+        }
+        let (way, cargo) = (path.way.clone(), Cargo::Datagram(direction, peer, bytes.into()));
+        let tag = &self.sockets[socket.0 as usize].as_ref()?.tag;
+        self.traffic.emulation()?.links().send(nanos(at), &way, datagram_size(bytes.len()), tag, cargo);
+        None
     }
 
     // ---- sending ------------------------------------------------------------------------
@@ -83,10 +118,10 @@ impl EmulatedDriver {
             mappings.open((), to, now);
         }
         let Some((owner, family)) = self.entry(socket).map(|entry| (entry.owner, entry.family)) else {
-            return self.inner.send_to(socket, data, to);
+            return self.inner.post_to(socket, data, to);
         };
         let Some(instance) = self.instances.get_mut(&owner) else {
-            return self.inner.send_to(socket, data, to);
+            return self.inner.post_to(socket, data, to);
         };
         let (at, held) = match instance.send.datagram(&self.traffic, now, data.len()) {
             Ok((at, held)) => (Some(at), held),
@@ -95,20 +130,12 @@ impl EmulatedDriver {
         if let Some(held) = held {
             self.report_limit(owner, &held, data.len());
         }
-        let Some(due) = at else { return Ok(data.len()) };
-        let mut delivery = Delivery::at(due, data);
-        if let Some((here, there)) = self.peer_of(owner, to) {
-            let (traffic, faults) = (self.traffic.clone(), self.faults.clone());
-            let network = traffic.emulation().expect("only a network has peers");
-            let Some(passed) = self.path_between(here, there).pass(network, &faults, due, data) else {
-                return Ok(data.len());
-            };
-            delivery = passed;
-        }
-        let at_once = delivery.due <= now && delivery.copy.is_none();
-        let data = &*delivery.bytes;
+        let Some(due) = at else {
+            self.drops.add(DropCause::RateLimit, 1);
+            return Ok(data.len());
+        };
         // The system refuses an invalid datagram at once.
-        if at_once || data.len() > MAX_DATAGRAM_BYTES || family != family_of(&to) {
+        if data.len() > MAX_DATAGRAM_BYTES || family != family_of(&to) {
             return self.inner.send_to(socket, data, to);
         }
         // The system assigns a port with the first datagram, and the sender can read it from then on.
@@ -119,7 +146,24 @@ impl EmulatedDriver {
             };
             self.inner.bind(socket, SocketAddr::new(any, 0))?;
         }
-        if let Some(EmulatedSocket { kind: SocketKind::Datagram(datagrams), .. }) = self.entry(socket) {
+        let ends @ (here, there) = self.datagram_ends(owner, to);
+        if here > 0
+            && here == there
+            && let (Some(instance), Some(network)) =
+                (self.instances.get_mut(&owner), self.traffic.emulation())
+        {
+            let port = self.inner.local_address(socket).ok().map(|local| local.port());
+            instance.looped_port = port.filter(|port| !network.is_own(here, *port)).or(instance.looped_port);
+        }
+        let portion = if there > 0 { Portion::BeforeDownlink } else { Portion::Uplink };
+        let Some(delivery) = self.pass_datagram(socket, (ends, portion), (Direction::Send, to), due, data)
+        else {
+            return Ok(data.len());
+        };
+        if delivery.due <= now && delivery.copy.is_none() {
+            return self.inner.post_to(socket, &delivery.bytes, to);
+        }
+        if let Some(datagrams) = self.datagrams(socket) {
             datagrams.out.take(&delivery, to);
         }
         self.schedule(socket);
@@ -173,7 +217,16 @@ impl EmulatedDriver {
             }
         };
         let (whole, buffer) = (allowed == buffer.len(), &mut buffer[..allowed]);
-        let emulated = self.with_stream(socket, |stream, around| stream.receive(around.now, buffer));
+        let emulated =
+            match self.entry(socket).map(|entry| &mut entry.unread).filter(|unread| !unread.is_empty()) {
+                Some(unread) => {
+                    let count = unread.len().min(buffer.len());
+                    buffer[..count].copy_from_slice(unread.drain(..count).as_slice());
+                    // Callers take a short read to mean that nothing else has arrived.
+                    Some(Ok(count + self.inner.recv(socket, &mut buffer[count..]).unwrap_or(0)))
+                }
+                None => self.with_stream(socket, |stream, around| stream.receive(around.now, buffer)),
+            };
         let received = emulated.unwrap_or_else(|| self.inner.recv(socket, buffer))?;
         let Some(instance) = self.instances.get_mut(&owner) else { return Ok(received) };
         instance.receive.take(&traffic, now, received);

@@ -126,6 +126,11 @@ impl Poller {
         Ok(())
     }
 
+    pub(super) fn unregister(&self, socket: BorrowedFd<'_>) {
+        // It only fails for a socket that isn't registered.
+        let _ = epoll::delete(&self.epoll, socket);
+    }
+
     /// Waits at most `timeout` and calls `each(key, readable, writable)` for every event of a
     /// socket. Returns whether the wake-up descriptor was among the events.
     pub(super) fn wait(

@@ -5,21 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use slab::Slab;
+use splay_tcp_model::links::LinkId;
 
 use crate::time::Time;
-
-/// A limit of flows, with its number.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum LinkId {
-    /// Upload of a host.
-    Up(u32),
-    /// Download of a host.
-    Down(u32),
-    /// A link of the topology.
-    Link(u32),
-    /// Limit of a fault on packets from one host to another.
-    Fault(u32, u32, u32),
-}
 
 /// An open flow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::fair_share::{FairShares, FlowId, LinkId};
+use splay_tcp_model::links::LinkId;
+
+use super::fair_share::{FairShares, FlowId};
 use crate::time::Time;
 
 /// Time at which a flow has sent its first transmission. The caller schedules it and then calls

@@ -1,8 +1,7 @@
 //! What the model says about one direction of a connection. A long transfer would otherwise look this up for every segment.
 
-use smallvec::SmallVec;
 use splay_drivers::driver::Owner;
-use splay_tcp_model::tcp::DEFAULT_QUEUE_SEGMENTS;
+use splay_tcp_model::links::Route;
 
 use super::NetworkModel;
 use crate::time::Time;
@@ -12,10 +11,9 @@ use crate::time::Time;
 pub(crate) struct KnownPath {
     /// The model's version when they were looked up.
     version: u32,
-    /// Segments that may wait for the limited links; `None` if there is no such link.
-    pub(crate) queue_limit: Option<u32>,
-    /// The slots and rates of the limited links.
-    links: SmallVec<[(u32, u64); 2]>,
+    pub(crate) is_limited: bool,
+    /// Its limited links, once a segment has needed them.
+    pub(crate) route: Option<Route>,
     /// The probability that a segment is lost.
     pub(crate) loss: f64,
     /// `None` if each segment draws its own.
@@ -32,21 +30,13 @@ impl NetworkModel {
     }
 
     fn look_up(&mut self, from: Owner, to: Owner) -> KnownPath {
-        let (latency, route) = (self.way(from, to).latency, self.route(from, to));
+        let latency = self.way(from, to).latency;
         KnownPath {
             version: self.version,
-            queue_limit: (!route.is_empty())
-                .then(|| self.queue_packets(from, to).unwrap_or(DEFAULT_QUEUE_SEGMENTS)),
-            links: route.into_iter().map(|(link, rate)| (self.reservations.slot(link), rate)).collect(),
+            is_limited: self.is_limited(from, to),
+            route: None,
             loss: self.loss(from, to, &[]),
             delay: self.constant_delay(latency),
         }
-    }
-
-    /// Like [`NetworkModel::reserve`].
-    #[inline]
-    pub(crate) fn reserve_on(&mut self, path: &KnownPath, now: Time, bytes: usize) -> Time {
-        let passed = path.links.iter().map(|&(slot, rate)| self.reservations.reserve(slot, rate, now, bytes));
-        passed.fold(now, Time::max)
     }
 }

@@ -20,11 +20,12 @@ use splay_model::access::Access;
 use splay_model::faults::{Fault, packets};
 use splay_model::seed::{Purpose, Seed, SplitMix64};
 use splay_model::topology::{NetworkPath, PathTable, Topology};
-use splay_tcp_model::fifo::{Crossing, FifoLink, Passage};
-use splay_tcp_model::link_queue::datagram_loss;
-use splay_tcp_model::tcp::{CONNECTION_TIMEOUT, DEFAULT_QUEUE_SEGMENTS};
+pub use splay_tcp_model::links::LinkId;
+use splay_tcp_model::links::{Crossing, Links, Route, Stage};
+use splay_tcp_model::packet_size::datagram_loss;
+use splay_tcp_model::tcp::CONNECTION_TIMEOUT;
 
-pub use fair_share::{FairShares, FlowId, LinkId};
+pub use fair_share::{FairShares, FlowId};
 pub(crate) use known_path::KnownPath;
 pub use latency::Latency;
 pub use nodes::FaultId;
@@ -130,6 +131,7 @@ pub(crate) struct Delivery {
 #[derive(Debug, Clone, Copy)]
 struct Way {
     latency: Latency,
+    /// The topology's share of the losses.
     loss: f64,
     /// A link of the topology on it has a limited capacity.
     is_limited: bool,
@@ -143,38 +145,13 @@ pub(crate) struct NetworkModel {
     /// Paths through a graph by their sites. Never iterated.
     known_paths: FxHashMap<(u32, u32), NetworkPath>,
     generators: Generators,
-    /// The delay of all packets, while nothing is random or limited.
+    /// The delay of all packets, while nothing is random.
     fixed_delay: Option<Time>,
     faults: BTreeMap<FaultId, Fault>,
     applied: u32,
     /// Changes whenever the faults do. Never 0.
     version: u32,
-    reservations: Reservations,
-}
-
-/// The end of the last reservation of each limited link.
-#[derive(Debug, Default)]
-struct Reservations {
-    /// Indices into `until`. Never iterated.
-    slots: FxHashMap<LinkId, u32>,
-    until: Vec<Time>,
-}
-
-impl Reservations {
-    fn slot(&mut self, link: LinkId) -> u32 {
-        *self.slots.entry(link).or_insert_with(|| {
-            self.until.push(0);
-            self.until.len() as u32 - 1
-        })
-    }
-
-    /// Reserves a link for a packet. Returns the time at which the packet has passed it.
-    #[inline]
-    fn reserve(&mut self, slot: u32, bits_per_second: u64, now: Time, bytes: usize) -> Time {
-        let until = &mut self.until[slot as usize];
-        *until = now.max(*until) + (bytes as u64 * 8 * 1_000_000_000).div_ceil(bits_per_second.max(1));
-        *until
-    }
+    limits_hosts: bool,
 }
 
 /// The random generators of the pairs of hosts that have needed one. A large run has millions.
@@ -206,6 +183,7 @@ impl NetworkModel {
             _ => None,
         };
         let model = NetworkModel {
+            limits_hosts: config.limits_hosts(),
             config,
             paths,
             known_paths: FxHashMap::default(),
@@ -214,7 +192,6 @@ impl NetworkModel {
             faults: BTreeMap::new(),
             applied: 0,
             version: 1,
-            reservations: Reservations::default(),
         };
         NetworkModel { fixed_delay: model.find_fixed_delay(), ..model }
     }
@@ -222,8 +199,7 @@ impl NetworkModel {
     fn find_fixed_delay(&self) -> Option<Time> {
         let ModelConfig { base, jitter, loss, duplicate, reorder, .. } = &self.config;
         let DelaySource::AllPairs(Latency::Constant(delay)) = base else { return None };
-        let is_plain =
-            jitter.is_zero() && [*loss, *duplicate, reorder.0] == [0.0; 3] && !self.config.limits_hosts();
+        let is_plain = jitter.is_zero() && [*loss, *duplicate, reorder.0] == [0.0; 3];
         let keeps_delays = |fault: &Fault| {
             matches!(fault, Fault::Partition(_) | Fault::Drop(_) | Fault::Pause(_) | Fault::Crash { .. })
         };
@@ -246,7 +222,7 @@ impl NetworkModel {
     #[inline]
     fn way(&mut self, from: Owner, to: Owner) -> Way {
         let plain = |latency| Way { latency, loss: 0.0, is_limited: false };
-        let way = match &self.config.base {
+        match &self.config.base {
             DelaySource::AllPairs(latency) => plain(*latency),
             DelaySource::EachPair(latency) => {
                 let pair = Purpose::PairLatency { lower: from.0.min(to.0), higher: from.0.max(to.0) };
@@ -275,8 +251,7 @@ impl NetworkModel {
                     }
                 }
             },
-        };
-        Way { loss: 1.0 - (1.0 - way.loss) * (1.0 - self.config.loss), ..way }
+        }
     }
 
     /// Whether a fault drops all packets from one host to the other.
@@ -298,7 +273,8 @@ impl NetworkModel {
     /// Probability that a packet is lost.
     pub(crate) fn loss(&mut self, from: Owner, to: Owner, datagram: &[u8]) -> f64 {
         let passes = 1.0 - packets::loss(self.applying(datagram), nodes(from, to));
-        1.0 - passes * (1.0 - self.way(from, to).loss)
+        let random_loss = 1.0 - (1.0 - self.way(from, to).loss) * (1.0 - self.config.loss);
+        1.0 - passes * (1.0 - random_loss)
     }
 
     /// Draws whether a packet is lost. A datagram of many bytes is lost with any of its fragments.
@@ -318,18 +294,50 @@ impl NetworkModel {
 
     /// Returns the fate of a packet that is sent at this time; `None`: it is lost.
     pub(crate) fn pass(&mut self, from: Owner, to: Owner, datagram: &[u8]) -> Option<Delivery> {
-        if self.loses(from, to, datagram) {
+        (!self.loses(from, to, datagram)).then(|| self.delivery(from, to, datagram))
+    }
+
+    /// Decides about a packet that has passed its uplink. `datagram` is `None` for a segment.
+    #[inline]
+    pub(crate) fn cross(
+        &mut self,
+        from: Owner,
+        to: Owner,
+        datagram: Option<&[u8]>,
+        is_faulted: &mut bool,
+    ) -> Option<Crossing> {
+        if let Some(delay) = self.fixed_delay.filter(|_| self.faults.is_empty()) {
+            return Some(Crossing::after(delay));
+        }
+        let bytes = datagram.unwrap_or_default();
+        let by_faults = packets::loss(self.applying(bytes), nodes(from, to));
+        if self.draw_loss(
+            from,
+            to,
+            datagram_loss(1.0 - (1.0 - by_faults) * (1.0 - self.config.loss), bytes.len()),
+        ) {
+            *is_faulted = by_faults > 0.0;
             return None;
         }
+        let Delivery { delay, copy, faulted } = self.delivery(from, to, bytes);
+        *is_faulted = faulted;
+        let luck = if self.way(from, to).loss > 0.0 { self.generators.of(from, to).unit() } else { 1.0 };
+        let copy = copy.filter(|_| datagram.is_some());
+        Some(Crossing { delay, copy, luck, throttles: self.throttles(from, to).collect() })
+    }
+
+    /// Draws the fate of a packet that isn't lost.
+    #[inline]
+    fn delivery(&mut self, from: Owner, to: Owner, datagram: &[u8]) -> Delivery {
         if let Some(delay) = self.fixed_delay {
-            return Some(Delivery { delay, copy: None, faulted: false });
+            return Delivery { delay, copy: None, faulted: false };
         }
         let (delay, late) = self.delay(from, to, datagram);
         let by_faults = packets::duplicates(self.applying(datagram), nodes(from, to));
         let doubled = 1.0 - (1.0 - by_faults) * (1.0 - self.config.duplicate);
         let twice = doubled > 0.0 && self.generators.of(from, to).unit() < doubled;
         let copy = twice.then(|| self.delay(from, to, datagram).0);
-        Some(Delivery { delay, copy, faulted: late || (twice && by_faults > 0.0) })
+        Delivery { delay, copy, faulted: late || (twice && by_faults > 0.0) }
     }
 
     /// Changes a byte of a datagram with the probability of its faults. Returns whether it did.
@@ -387,7 +395,7 @@ impl NetworkModel {
     pub(crate) fn is_limited(&mut self, from: Owner, to: Owner) -> bool {
         let limits =
             |fault: &Fault| matches!(fault, Fault::Bandwidth(between, _) if covers(between, from, to));
-        self.fixed_delay.is_none()
+        (self.limits_hosts || self.fixed_delay.is_none())
             && (self.config.access(from).up_bps.or(self.config.access(to).down_bps).is_some()
                 || self.way(from, to).is_limited
                 || self.faults.values().any(limits))
@@ -400,68 +408,35 @@ impl NetworkModel {
         of_topology.or(self.config.queue_packets)
     }
 
-    /// Returns the limited links of the path, with their capacities in bits per second.
-    pub(crate) fn route(&mut self, from: Owner, to: Owner) -> Vec<(LinkId, u64)> {
-        let mut links = Vec::new();
-        links.extend(self.config.access(from).up_bps.map(|rate| (LinkId::Up(from.0), rate)));
-        links.extend(self.config.access(to).down_bps.map(|rate| (LinkId::Down(to.0), rate)));
-        if let Some(path) = self.path(from, to) {
-            links.extend(path.links.iter().map(|&(link, rate)| (LinkId::Link(link), rate)));
-        }
-        for (id, fault) in &self.faults {
-            match fault {
-                Fault::Bandwidth(between, rate) if covers(between, from, to) => {
-                    links.push((LinkId::Fault(id.0, from.0, to.0), *rate));
-                }
-                _ => {}
+    /// The limits that faults put on a path.
+    fn throttles(&self, from: Owner, to: Owner) -> impl Iterator<Item = Stage> {
+        self.faults.iter().filter_map(move |(id, fault)| match fault {
+            Fault::Bandwidth(between, rate) if covers(between, from, to) => {
+                Some(Stage::new(LinkId::Fault(id.0, from.0, to.0), *rate))
             }
-        }
-        links
+            _ => None,
+        })
     }
 
-    /// Reserves the limited links of the path for a packet. Returns the time at which it has passed all of them.
-    pub(crate) fn reserve(&mut self, from: Owner, to: Owner, now: Time, bytes: usize) -> Time {
-        let mut passed = now;
-        for (link, bits_per_second) in self.route(from, to) {
-            let slot = self.reservations.slot(link);
-            passed = passed.max(self.reservations.reserve(slot, bits_per_second, now, bytes));
-        }
-        passed
+    /// The other limited links of a path.
+    fn stages(&mut self, from: Owner, to: Owner) -> impl Iterator<Item = Stage> {
+        let [sender, receiver] = [from, to].map(|host| (host.0, self.config.access(host)));
+        Stage::between(sender, self.path(from, to).unwrap_or(const { &NetworkPath::DIRECT }), receiver)
+    }
+
+    pub(crate) fn route<P: Clone>(&mut self, links: &mut Links<P>, from: Owner, to: Owner) -> Route {
+        let loss = self.way(from, to).loss;
+        links.route(self.stages(from, to), loss)
+    }
+
+    /// Returns all limits of a path in bits per second, for the ideal model.
+    pub(crate) fn capacities(&mut self, from: Owner, to: Owner) -> Vec<(LinkId, u64)> {
+        let throttles: Vec<Stage> = self.throttles(from, to).collect();
+        self.stages(from, to).chain(throttles).map(|stage| (stage.id, stage.bits_per_second)).collect()
     }
 
     pub(crate) fn is_behind_nat(&self, host: Owner) -> bool {
         self.config.access(host).is_behind_nat
-    }
-
-    pub(crate) fn is_fifo(&self) -> bool {
-        self.config.is_fifo
-    }
-
-    /// Lets a packet enter the shared queues of its path, up to the first in which it must wait.
-    pub(crate) fn cross(&mut self, from: Owner, to: Owner, now: Time, crossing: &mut Crossing) -> Passage {
-        let mut route = self.route(from, to);
-        // The links of faults come and go. At the end, they leave the others their numbers.
-        route.sort_by_key(|(link, _)| (matches!(link, LinkId::Fault(..)), matches!(link, LinkId::Down(_))));
-        while let Some(&(link, bits_per_second)) = route.get(crossing.links_entered()) {
-            let room_packets =
-                self.own_queue_packets(link).or(self.config.queue_packets).unwrap_or(DEFAULT_QUEUE_SEGMENTS);
-            let slot = self.reservations.slot(link);
-            let busy_until = &mut self.reservations.until[slot as usize];
-            match crossing.enter(now, FifoLink { bits_per_second, room_packets, busy_until }) {
-                None => return Passage::Dropped,
-                Some(turn) if turn > now => return Passage::Waits(turn),
-                Some(_) => {}
-            }
-        }
-        Passage::Passed(crossing.passed_at().max(now))
-    }
-
-    fn own_queue_packets(&self, link: LinkId) -> Option<u32> {
-        let (DelaySource::Topology(topology), LinkId::Link(number)) = (&self.config.base, link) else {
-            return None;
-        };
-        let Topology::Graph(graph) = &**topology else { return None };
-        graph.links()[number as usize].queue_packets
     }
 
     /// Adds a fault.

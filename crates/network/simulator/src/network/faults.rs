@@ -54,7 +54,10 @@ impl Network {
     /// Ends a fault. Unknown and ended faults are ignored.
     pub fn end_fault(&mut self, id: FaultId) {
         match self.model.as_mut().and_then(|model| model.end_fault(id)) {
-            Some(Fault::Bandwidth(between, _)) => self.reroute(|here, there| covers(&between, here, there)),
+            Some(Fault::Bandwidth(between, _)) => {
+                self.links.lift_fault(self.now, id.0);
+                self.reroute(|here, there| covers(&between, here, there));
+            }
             Some(Fault::Pause(_)) => {
                 for (host, event) in std::mem::take(&mut self.paused) {
                     if self.is_paused(host) {

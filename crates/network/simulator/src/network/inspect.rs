@@ -27,10 +27,10 @@ pub struct SocketView {
 }
 
 /// View of a packet in flight or another future event.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PacketView {
-    /// Time of the arrival or event.
-    pub at: Time,
+    /// Time of the arrival or event; `None`: it depends on the queues of limited links.
+    pub at: Option<Time>,
     /// "datagram", "bytes", "connect", "answer", "end", "reset", "ack", "room", "unreachable" or "name"; with a
     /// model also "departure", "retransmission" or "link".
     pub what: &'static str,
@@ -71,18 +71,16 @@ impl Network {
         all.sort_by_key(|(at, planned, _)| (*at, *planned));
         let mut views: Vec<_> = all.into_iter().filter_map(|(at, _, event)| self.packet(at, event)).collect();
         views.extend(self.segments_in_flight());
-        views.sort_by_key(|view| view.at);
+        let unscheduled = PacketView { what: "datagram", ..PacketView::default() };
+        views.extend(self.datagrams_in_links().map(|datagram| of_datagram(datagram, unscheduled.clone())));
+        views.sort_by_key(|view| view.at.unwrap_or(Time::MAX));
         views
     }
 
     fn packet(&self, at: Time, event: &Event) -> Option<PacketView> {
-        let mut view = PacketView { at, what: "", from: None, to: None, receiver: None, bytes: Vec::new() };
+        let mut view = PacketView { at: Some(at), ..PacketView::default() };
         let target = match event {
             Event::Connection(_) | Event::ResumeConnection(..) => return None,
-            Event::DatagramTurn(..) => {
-                view.what = "link";
-                None
-            }
             Event::Dial(Request { ends, .. }) | Event::Request(Request { ends, .. }) => {
                 (view.what, view.from, view.to) = ("connect", Some(ends.from()), Some(ends.to()));
                 None
@@ -126,10 +124,6 @@ impl Network {
                     view.bytes = bytes.to_vec();
                 }
                 return Some(self.sent_by(*from, view));
-            }
-            Event::CrossLinks(packet) => {
-                view.what = "link";
-                return Some(of_datagram(&packet.datagram, view));
             }
             Event::DepartDatagram(datagram) => {
                 view.what = "departure";

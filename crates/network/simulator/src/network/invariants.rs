@@ -97,7 +97,7 @@ impl Network {
     /// Checks the whole network. Returns the number of items that this has read.
     #[cold]
     fn scan(&self) -> usize {
-        let mut items = self.sockets.capacity() + self.owned.len() + self.datagram_queues.capacity();
+        let mut items = self.sockets.capacity() + self.owned.len() + self.links.capacity();
         items += self.check_events();
         items += self.check_datagrams();
         self.check_owners();
@@ -138,11 +138,9 @@ impl Network {
         let scheduled = self.events.iter().map(|(_, _, event)| event);
         let paused = self.paused.iter().map(|(_, event)| event);
         let held = self.held.iter().flat_map(|held| held.events());
-        let is_datagram = |event: &&Event| {
-            matches!(event, Event::Datagram(_) | Event::DepartDatagram(_) | Event::CrossLinks(_))
-        };
+        let is_datagram = |event: &&Event| matches!(event, Event::Datagram(_) | Event::DepartDatagram(_));
         let mut in_flight = scheduled.chain(paused).chain(held).filter(is_datagram).count();
-        in_flight += self.datagram_queues.waiting();
+        in_flight += self.datagrams_in_links().count();
         for flow in self.queues.keys() {
             if let Flow::Datagrams(..) = flow {
                 in_flight += self.queues.waiting(flow);

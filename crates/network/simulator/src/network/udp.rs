@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 
 use splay_drivers::driver::{Family, Mark, SocketId, Transport, WatchMode};
+use splay_model::drops::DropCause;
 use splay_model::seed::Seeding;
 
 use super::calls::{destination, unspecified};
@@ -146,12 +147,12 @@ impl Network {
 
     /// Handles the arrival of a datagram.
     pub(super) fn datagram(&mut self, datagram: Datagram) {
-        let gets_in =
-            |host: &HostId| self.model.is_none() || !(self.is_off(*host) || self.is_filtered(&datagram));
-        let Some(host) = datagram.at.filter(gets_in) else {
-            self.counters.drops += 1;
-            return;
+        let Some(host) = datagram.at.filter(|host| self.model.is_none() || !self.is_off(*host)) else {
+            return self.count_drop(DropCause::Unreachable);
         };
+        if self.model.is_some() && self.is_filtered(&datagram) {
+            return self.count_drop(DropCause::Nat);
+        }
         if is_for_many(datagram.ends.to().ip()) {
             return self.deliver_to_members(host, &datagram);
         }
@@ -174,7 +175,7 @@ impl Network {
     /// Handles a datagram for a closed port: a connected sender gets an error, and one with the option a refusal.
     #[inline(never)]
     fn refuse_datagram(&mut self, host: HostId, sender: SocketRef, to: SocketAddr) {
-        self.counters.drops += 1;
+        self.count_drop(DropCause::Unreachable);
         if let Some(socket) = self.get_mut(sender)
             && let SocketState::Datagrams(datagrams) = &socket.state
             && (datagrams.peer() == Some(to) || socket.options.refusals)
@@ -216,8 +217,7 @@ impl Network {
         let limit =
             if keeps_up && datagrams.inbox.waits_since() == Some(self.now) { usize::MAX } else { limit };
         if !datagrams.inbox.push(arrived, limit, self.now) {
-            self.counters.drops += 1;
-            return;
+            return self.count_drop(DropCause::ReceiveBuffer);
         }
         self.ledger.count_delivered();
         if socket.watch.is_some() && socket.report.add(true, false) {

@@ -5,7 +5,6 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use splay_drivers::real::thread_time;
 use splay_model::scenario::FaultPlan;
 use splay_runtime::fork::SingleThread;
 
@@ -77,10 +76,7 @@ impl Simulation {
         &mut self,
         body: impl FnOnce(&SingleThread) -> io::Result<T>,
     ) -> io::Result<io::Result<T>> {
-        let before = self.earlier_processor_time + thread_time();
-        let result = self.worker.with_single_thread(body);
-        self.earlier_processor_time = before.saturating_sub(thread_time());
-        result
+        self.worker.with_single_thread(body)
     }
 
     /// Continues with other faults, which do not [differ](FaultPlan::first_difference) before the present time.

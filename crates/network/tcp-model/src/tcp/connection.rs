@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::endpoint::Endpoint;
+use super::remote::RemoteEnd;
 use super::segment::{Kind, Segment};
 use super::wire::Wire;
 use super::{Admission, Config, Failure, Handshake, Nanos, Options, Path, Side, State};
@@ -17,25 +18,25 @@ const LAST_BLOCK_BYTES: usize = 64 << 10;
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Event {
     Arrival,
-    LinksFree,
     Timer,
     WindowProbe,
 }
 
 /// An end with everything that it sends.
 #[derive(Debug)]
-struct Half {
-    end: Endpoint,
-    wire: Wire,
+pub(super) struct Half {
+    pub(super) end: Endpoint,
+    pub(super) wire: Wire,
     /// Bytes that the program of this end has written, and that of the other end has not read.
-    bytes: ByteQueue,
+    pub(super) bytes: ByteQueue,
 }
 
 /// A connection. The calls of its programs take effect with the next [`Connection::advance`].
 #[derive(Debug)]
 pub struct Connection {
-    halves: [Half; 2],
-    now: Nanos,
+    pub(super) halves: [Half; 2],
+    pub(super) remote: Option<Box<RemoteEnd>>,
+    pub(super) now: Nanos,
 }
 
 impl Connection {
@@ -43,10 +44,10 @@ impl Connection {
     pub fn new(now: Nanos, config: Config, options: Options) -> Connection {
         let half = |side| Half {
             end: Endpoint::new(side, config, options),
-            wire: Wire::new(side, config.turn_bytes),
+            wire: Wire::new(side),
             bytes: ByteQueue::default(),
         };
-        Connection { halves: Side::BOTH.map(half), now }
+        Connection { halves: Side::BOTH.map(half), remote: None, now }
     }
 
     #[inline]
@@ -191,26 +192,47 @@ impl Connection {
         self.end(side).is_done() && self.end(side).closes_first
     }
 
-    /// The segments in flight from an end: their arrival, a word for their kind, and their unread payload.
-    pub fn in_flight(&self, from: Side) -> impl Iterator<Item = (Nanos, &'static str, Vec<u8>)> {
+    /// The segments in flight from an end: their arrival if it's known, a word for their kind, and their unread payload.
+    pub fn in_flight(&self, from: Side) -> impl Iterator<Item = (Option<Nanos>, &'static str, Vec<u8>)> {
         let Half { end, wire, bytes } = &self.halves[from as usize];
         let read = end.written - bytes.len() as u64;
-        wire.flying.iter().map(move |(arrives, Segment { kind, part, .. })| {
-            let word = match kind {
-                Kind::Request => "connect",
-                Kind::Answer => "answer",
-                Kind::Reset => "reset",
-                Kind::Stream if part.length > 0 => "bytes",
-                Kind::Stream if part.is_last => "end",
-                Kind::Stream | Kind::WindowProbe => "ack",
-            };
-            let Range { start, end } = part.bytes();
-            let index = |offset: u64| offset.saturating_sub(read) as usize;
-            (*arrives, word, bytes.copy(index(start)..index(end)))
-        })
+        let flying = wire.flying.iter().map(|(arrives, segment)| (Some(*arrives), segment));
+        let in_links = wire.in_links.iter().filter(|(_, fate)| *fate != Some(false));
+        flying.chain(in_links.map(|(segment, _)| (None, segment))).map(
+            move |(arrives, Segment { kind, part, .. })| {
+                let word = match kind {
+                    Kind::Request => "connect",
+                    Kind::Answer => "answer",
+                    Kind::Reset => "reset",
+                    Kind::Stream if part.length > 0 => "bytes",
+                    Kind::Stream if part.is_last => "end",
+                    Kind::Stream | Kind::WindowProbe => "ack",
+                };
+                let Range { start, end } = part.bytes();
+                let index = |offset: u64| offset.saturating_sub(read) as usize;
+                (arrives, word, bytes.copy(index(start)..index(end)))
+            },
+        )
     }
 
-    /// Time at which [`Connection::advance`] has work; `None`: only a call of a program can cause any.
+    /// Takes back a segment of [`Path::enter_links`], which has arrived or was dropped.
+    pub fn leave_links(
+        &mut self,
+        now: Nanos,
+        from: Side,
+        ticket: u32,
+        has_arrived: bool,
+        path: &mut impl Path,
+    ) {
+        self.halves[from as usize].wire.leave_links(now, ticket, has_arrived, path);
+    }
+
+    #[inline]
+    pub fn has_segments_in_links(&self) -> bool {
+        self.halves.iter().any(|half| !half.wire.in_links.is_empty())
+    }
+
+    /// Time at which [`Connection::advance`] has work; `None`: only the programs and the links can cause any.
     pub fn next_event_at(&self) -> Option<Nanos> {
         self.next_event(|from| self.first_arrival(from)).map(|(at, ..)| at)
     }
@@ -230,9 +252,7 @@ impl Connection {
         };
         // An acknowledgement stops a timer that is due at the same time.
         for side in Side::BOTH {
-            let is_long = self.end(side.peer()).receiver.is_expecting();
             consider(arrival(side), side, Event::Arrival);
-            consider(self.wire(side).links_due_at(is_long), side, Event::LinksFree);
         }
         for side in Side::BOTH {
             let (end, peer) = (self.end(side), self.end(side.peer()));
@@ -263,15 +283,13 @@ impl Connection {
                 return Some(at);
             }
             self.now = self.now.max(at);
-            let is_long = self.end(side.peer()).receiver.is_expecting();
             let (now, Half { end, wire, .. }) = (self.now, &mut self.halves[side as usize]);
             match event {
                 Event::Arrival => {
                     self.arrive(side, path);
                     self.transmit(side.peer(), path);
                 }
-                Event::LinksFree => wire.pass_links(now, path),
-                Event::Timer => end.expire(now, &mut |segment| wire.send(now, segment, is_long, path)),
+                Event::Timer => end.expire(now, &mut |segment| wire.send(now, segment, path)),
                 Event::WindowProbe => end.probe_window(),
             }
             self.transmit(side, path);
@@ -279,9 +297,11 @@ impl Connection {
     }
 
     fn transmit(&mut self, side: Side, path: &mut impl Path) {
-        let is_long = self.end(side.peer()).receiver.is_expecting();
         let (now, Half { end, wire, .. }) = (self.now, &mut self.halves[side as usize]);
-        end.transmit(now, path.is_paused(side), &mut |segment| wire.send(now, segment, is_long, path));
+        if let Some(remote) = self.remote.as_mut().filter(|remote| remote.side == side) {
+            return wire.dropped.drain(..).for_each(|number| remote.report_dropped(number));
+        }
+        end.transmit(now, path.is_paused(side), &mut |segment| wire.send(now, segment, path));
         while let Some(number) = wire.dropped.pop() {
             end.sender.scoreboard.mark_dropped(number);
         }
@@ -290,12 +310,15 @@ impl Connection {
     /// Hands the first segment in flight from an end to the other.
     fn arrive(&mut self, from: Side, path: &mut impl Path) {
         let [client, server] = &mut self.halves;
-        let (wire, end) = match from {
-            Side::Client => (&mut client.wire, &mut server.end),
-            Side::Server => (&mut server.wire, &mut client.end),
+        let (Half { wire, bytes, .. }, end) = match from {
+            Side::Client => (client, &mut server.end),
+            Side::Server => (server, &mut client.end),
         };
         let Some((_, segment)) = wire.flying.pop_front() else { return };
         release_if_empty(&mut wire.flying);
+        if let Some(remote) = self.remote.as_mut().filter(|remote| remote.side != from) {
+            return remote.export(&segment, bytes);
+        }
         let step = match (from, end.state, segment.kind) {
             (Side::Client, State::Listening, Kind::Request) => Handshake::Request,
             (Side::Client, State::Opening, Kind::Stream | Kind::WindowProbe) => Handshake::Completion,

@@ -1,8 +1,7 @@
 //! Makes a long transfer cost fewer events. It is one whose reader has announced that it waits for many more bytes.
 //!
 //! No program notices the segments in the middle of such a transfer, so they can be handled late and together, each still at
-//! its own time. Only two things differ from handling them one by one. The flow reserves its turn on limited links in one
-//! piece, once the previous turn is over, and a late acknowledgement sees the queues of links as they are when it is handled.
+//! its own time. This doesn't work on a path with limited links, where an acknowledgement has to join the queues on time.
 
 use super::connection::Connection;
 use super::segment::{Kind, Segment};
@@ -42,8 +41,7 @@ impl Connection {
         } else {
             !part.is_last && to.receiver.absorbs(part.bytes())
         };
-        let releases_data = to.has_unsent() && !self.wire(from.peer()).has_waiting();
-        segment.kind != Kind::Stream || to.state != State::Open || !is_in_transfer || releases_data
+        segment.kind != Kind::Stream || to.state != State::Open || !is_in_transfer || to.has_unsent()
     }
 
     /// The latest time for the next [`Connection::advance`]. It is after [`Connection::next_event_at`] only in a long transfer.

@@ -39,6 +39,7 @@ mod cubic;
 mod endpoint;
 mod long_transfer;
 mod receiver;
+mod remote;
 mod round_trip;
 mod scoreboard;
 mod segment;
@@ -50,10 +51,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 pub use connection::Connection;
+pub use remote::MalformedFrame;
 
 use crate::Nanos;
-use crate::fifo::{Crossing, Passage};
-use crate::link_queue::MTU_BYTES;
+use crate::packet_size::MTU_BYTES;
 
 const MILLISECOND: Nanos = 1_000_000;
 
@@ -73,10 +74,6 @@ pub const CONNECTION_TIMEOUT: Duration = Duration::from_millis(924_600);
 
 /// Duration of the state TIME_WAIT, and the time that a closed socket waits for the end of its peer's stream.
 pub const TIME_WAIT: Nanos = 60 * SECOND;
-
-/// Segments that a limited link queues for one connection, where neither the topology nor an option says how many.
-/// Linux's interfaces queue as many.
-pub const DEFAULT_QUEUE_SEGMENTS: u32 = 1000;
 
 /// Returns the size of a socket's buffer for which a program asks. Linux doubles the request for its own overhead, within
 /// the default of `net.core.rmem_max` and `wmem_max`.
@@ -113,8 +110,6 @@ pub struct Config {
     pub segment_bytes: usize,
     /// See [`CONNECTION_TIMEOUT`].
     pub timeout: Nanos,
-    /// See [`crate::link_queue::LinkQueue::new`].
-    pub turn_bytes: usize,
 }
 
 /// The options of a socket that change the timing of its connection.
@@ -189,21 +184,11 @@ pub enum Admission {
 
 /// The network and the machines around a connection. `from` is the end that sends.
 pub trait Path {
-    /// Segments that may wait for the limited links of a direction; `None`: it has no such link.
-    fn queue_limit(&mut self, from: Side) -> Option<u32>;
+    /// Whether a direction has limited links. If it has none, [`Path::loses`] and [`Path::delay`] decide about its packets.
+    fn is_limited(&mut self, from: Side) -> bool;
 
-    /// Reserves the limited links for a packet. Returns the time at which it has passed them.
-    fn reserve(&mut self, from: Side, now: Nanos, bytes: usize) -> Nanos;
-
-    /// Whether the limited links have one queue for all flows. [`Path::cross`] then replaces the two functions above.
-    fn is_fifo(&mut self, _from: Side) -> bool {
-        false
-    }
-
-    /// Takes a packet through those queues, as far as it gets at this time.
-    fn cross(&mut self, _from: Side, now: Nanos, _crossing: &mut Crossing) -> Passage {
-        Passage::Passed(now)
-    }
+    /// Sends a packet through the [links](crate::links). The ticket must come back in [`Connection::leave_links`].
+    fn enter_links(&mut self, from: Side, now: Nanos, ticket: u32, bytes: usize);
 
     /// Draws whether a packet is lost.
     fn loses(&mut self, from: Side) -> bool;
@@ -219,6 +204,6 @@ pub trait Path {
         false
     }
 
-    /// Takes note that bytes of a stream leave, with their time of arrival; `None`: they are lost.
-    fn observe(&mut self, _from: Side, _bytes: Range<u64>, _arrives: Option<Nanos>) {}
+    /// Takes note of the fate of bytes, with their times of departure and arrival; `None`: they are lost.
+    fn observe(&mut self, _from: Side, _bytes: Range<u64>, _left: Nanos, _arrives: Option<Nanos>) {}
 }

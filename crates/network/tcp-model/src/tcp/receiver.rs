@@ -149,7 +149,9 @@ impl Receiver {
     pub(super) fn receive(&mut self, now: Nanos, segment: &Segment, round_trip: &RoundTrip) {
         let part = segment.part;
         (self.report.seen, self.report.echo) = (part.number, segment.sent_at);
-        self.delays = (self.delays.0.min(now - segment.sent_at), now - segment.sent_at);
+        // Only differences between delays matter. The offset keeps them positive if a remote sender's clock is ahead.
+        let delay = (now + Nanos::MAX / 4).saturating_sub(segment.sent_at);
+        self.delays = (self.delays.0.min(delay), delay);
         let is_duplicate = part.end() <= self.report.next;
         if is_duplicate || self.last.is_none_or(|(at, _)| now - at > round_trip.timeout()) {
             self.quick_acknowledgements = QUICK_ACKNOWLEDGEMENTS;

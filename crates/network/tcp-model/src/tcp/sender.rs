@@ -130,6 +130,11 @@ impl Sender {
         options.send_buffer_bytes.map_or(grown, |bytes| bytes as usize)
     }
 
+    /// The first offset that has never left.
+    pub(super) fn sent(&self) -> u64 {
+        self.next
+    }
+
     pub(super) fn acknowledged(&self) -> u64 {
         self.acknowledged
     }

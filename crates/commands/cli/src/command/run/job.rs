@@ -66,6 +66,7 @@ fn refuse_local_options(args: &RunArgs) -> Result<(), Failure> {
 
 fn submission(spec: &RunSpec, scenario: &Scenario) -> Result<Submission, Failure> {
     let mut environment = spec.groups.environment();
+    spec.queues.add_to(&mut environment);
     let topology = spec.topology.as_deref().map(|name| run::placed_topology(name, spec)).transpose()?;
     let topology = topology.map(|placed| placed.submit(&mut environment));
     let schedule = scenario.schedule();

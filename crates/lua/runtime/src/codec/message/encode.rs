@@ -14,6 +14,14 @@ use crate::vm::raw::layout::{Slot, Table};
 use crate::vm::raw::partial_view::PartialView;
 use crate::vm::{LuaType, Stack};
 
+/// Long strings that are left out of an encoded message, instead of being copied into it.
+pub(crate) struct Gaps {
+    pub min_length: usize,
+    /// Each string, after the offset at which it belongs.
+    pub strings: Vec<(usize, Slot)>,
+    pub bytes: usize,
+}
+
 /// Appends a message to empty bytes. Its kind is the string at `first`, and its arguments are the values above.
 #[inline]
 pub(crate) fn encode_message(
@@ -21,12 +29,13 @@ pub(crate) fn encode_message(
     first: i32,
     max_bytes: usize,
     out: &mut Vec<u8>,
+    gaps: Option<&mut Gaps>,
 ) -> Result<(), EncodeError> {
     let count = (stack.top() - first + 1) as usize;
     if count > MAX_ARGUMENTS + 1 {
         return Err(EncodeError::TooManyArguments);
     }
-    let mut encoder = Encoder::<false> { stack, max_bytes, out };
+    let mut encoder = Encoder::<false> { stack, max_bytes, out, gaps };
     encoder.table_header(ARRAY, count);
     (first..=stack.top())
         .filter_map(|index| stack.slot(index))
@@ -36,13 +45,13 @@ pub(crate) fn encode_message(
 
 /// Appends the value at an index, in the form that all equal values have.
 pub(crate) fn encode_canonical(stack: Stack, index: i32, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-    Encoder::<true> { stack, max_bytes: u32::MAX as usize, out }
+    Encoder::<true> { stack, max_bytes: u32::MAX as usize, out, gaps: None }
         .value(stack.slot(index).unwrap_or(Slot::NIL), 0)
 }
 
 /// Appends the value at an index.
 pub(crate) fn encode_value(stack: Stack, index: i32, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-    Encoder::<false> { stack, max_bytes: u32::MAX as usize, out }
+    Encoder::<false> { stack, max_bytes: u32::MAX as usize, out, gaps: None }
         .value(stack.slot(index).unwrap_or(Slot::NIL), 0)
 }
 
@@ -65,11 +74,16 @@ struct Encoder<'a, const IS_CANONICAL: bool> {
     stack: Stack<'a>,
     max_bytes: usize,
     out: &'a mut Vec<u8>,
+    gaps: Option<&'a mut Gaps>,
 }
 
 impl<const IS_CANONICAL: bool> Encoder<'_, IS_CANONICAL> {
     fn check_size(&self) -> Result<(), EncodeError> {
-        if self.out.len() <= self.max_bytes { Ok(()) } else { Err(EncodeError::TooLarge(self.max_bytes)) }
+        if self.out.len() + self.gaps.as_ref().map_or(0, |gaps| gaps.bytes) <= self.max_bytes {
+            Ok(())
+        } else {
+            Err(EncodeError::TooLarge(self.max_bytes))
+        }
     }
 
     #[inline(always)]
@@ -114,7 +128,7 @@ impl<const IS_CANONICAL: bool> Encoder<'_, IS_CANONICAL> {
             self.number(number);
         // SAFETY: see the type.
         } else if let Some(bytes) = unsafe { slot.bytes() } {
-            self.string(bytes);
+            self.string(slot, bytes);
         } else if let Some(table) = slot.table() {
             return self.table(table, depth);
         } else {
@@ -150,13 +164,17 @@ impl<const IS_CANONICAL: bool> Encoder<'_, IS_CANONICAL> {
     }
 
     #[inline(always)]
-    fn string(&mut self, bytes: &[u8]) {
+    fn string(&mut self, slot: Slot, bytes: &[u8]) {
         if !bytes.is_ascii() && std::str::from_utf8(bytes).is_err() {
             self.put_unsigned(0xc4, bytes.len());
         } else if bytes.len() < 32 {
             self.out.push(0xa0 | bytes.len() as u8);
         } else {
             self.put_unsigned(0xd9, bytes.len());
+        }
+        if let Some(gaps) = self.gaps.as_mut().filter(|gaps| bytes.len() >= gaps.min_length) {
+            gaps.bytes += bytes.len();
+            return gaps.strings.push((self.out.len(), slot));
         }
         // The size is checked afterwards. Bytes beyond the limit would be copied in vain.
         self.out
@@ -186,7 +204,10 @@ impl<const IS_CANONICAL: bool> Encoder<'_, IS_CANONICAL> {
         // SAFETY: the value is a part of an argument on the stack.
         unsafe { stack.push_slot(slot) };
         let view = PartialView::at(stack, stack.top()).ok_or(EncodeError::Unsupported("userdata"));
+        // A view begins with its length, so it has no gaps.
+        let gaps = self.gaps.take();
         let result = view.and_then(|view| self.view(view, depth));
+        self.gaps = gaps;
         stack.pop(1);
         result
     }

@@ -6,7 +6,7 @@ mod encode;
 mod reader;
 
 pub(crate) use decode::{decode_arguments, decode_value};
-pub(crate) use encode::{encode_canonical, encode_message, encode_numbers, encode_value};
+pub(crate) use encode::{Gaps, encode_canonical, encode_message, encode_numbers, encode_value};
 pub use reader::{Reader, Token};
 
 use super::benc::MAX_DEPTH;

@@ -8,13 +8,13 @@ use splay_model::message_kind;
 
 use super::{check_address, mailbox, with_message};
 use crate::codec::llenc;
-use crate::codec::message::{Reader, Token};
+use crate::codec::message::{Gaps, Reader, Token};
 use crate::native;
 use crate::natives::rpc::spans;
-use crate::natives::socket::{LONG_BYTES, send_parts, sock_at};
+use crate::natives::socket::{Extent, LONG_BYTES, keep, send_parts, sock_at};
 use crate::vm::raw::node_value::Origin;
 use crate::vm::reporting::traffic::Dequeued;
-use crate::vm::{LuaBytes, LuaType, NativeError, Return, Stack};
+use crate::vm::{LuaBytes, LuaType, NativeError, Return, Stack, long_strings};
 
 /// Largest message on a reliable link.
 pub(super) const MAX_FRAME_BYTES: usize = 16 << 20;
@@ -23,35 +23,32 @@ pub(super) const MAX_FRAME_BYTES: usize = 16 << 20;
 /// neither send nor notice it.
 const READS_TOO: u8 = 0xc3;
 
-/// Returns the offsets at which the long strings of a message begin and end.
-fn cuts(message: &[u8]) -> Vec<usize> {
-    let (mut reader, mut cuts) = (Reader::new(message), Vec::new());
-    while reader.bytes_left() >= LONG_BYTES {
-        match reader.token() {
-            Ok(Token::Bytes(bytes)) if bytes.len() >= LONG_BYTES => {
-                let end = message.len() - reader.bytes_left();
-                cuts.extend([end - bytes.len(), end]);
-            }
-            Ok(_) => {}
-            Err(_) => break,
-        }
-    }
-    cuts
-}
-
-fn push_frame(stack: Stack, message: &[u8]) {
-    let cuts = cuts(message);
-    let mut first = format!("{}\n", message.len()).into_bytes();
-    first.extend_from_slice(&message[..cuts.first().copied().unwrap_or(message.len())]);
-    if cuts.is_empty() {
+fn push_frame(stack: Stack, message: &[u8], gaps: Option<Gaps>) {
+    let (strings, left_out) = gaps.map(|gaps| (gaps.strings, gaps.bytes)).unwrap_or_default();
+    let end_before = |index: usize| strings.get(index).map_or(message.len(), |(offset, _)| *offset);
+    let first = [format!("{}\n", message.len() + left_out).as_bytes(), &message[..end_before(0)]].concat();
+    if strings.is_empty() {
         return stack.push_bytes(&first);
     }
-    stack.new_table(cuts.len() as i32 + 1, 0);
-    let ends = cuts[1..].iter().copied().chain([message.len()]);
-    let others = cuts.iter().zip(ends).map(|(start, end)| &message[*start..end]);
-    for (index, part) in (1..).zip([&first[..]].into_iter().chain(others)) {
-        stack.push_bytes(part);
-        stack.raw_set_index(-2, index);
+    // Making the table can run a finalizer, which could drop a string from the message's tables.
+    let borrow = |(_, string): &(usize, _)| {
+        // SAFETY: it's a part of an argument, and no Lua code has run since it was encoded.
+        unsafe { stack.push_slot(*string) };
+        let bytes = stack.bytes(-1);
+        stack.pop(1);
+        bytes
+    };
+    let _alive = Vec::from_iter(strings.iter().map(borrow));
+    stack.new_table(2 * strings.len() as i32 + 1, 0);
+    stack.push_bytes(&first);
+    stack.raw_set_index(-2, 1);
+    for (number, &(offset, string)) in (1..).zip(&strings) {
+        // SAFETY: it's borrowed above.
+        unsafe { stack.push_slot(string) };
+        long_strings::remember(stack, |bytes| [keep(bytes)].into_iter().collect());
+        stack.raw_set_index(-2, 2 * number);
+        stack.push_bytes(&message[offset..end_before(number as usize)]);
+        stack.raw_set_index(-2, 2 * number + 1);
     }
 }
 
@@ -76,14 +73,15 @@ fn slices<'a>(parts: &'a [LuaBytes]) -> SmallVec<[&'a [u8]; 3]> {
 native! {
     /// `frame(nil, kind, ...) -> frame`: a message with its length, for a stream.
     pub(super) fn frame(cx, stack) {
-        with_message(cx, (stack, 2), MAX_FRAME_BYTES, |_, bytes| push_frame(stack, bytes))?;
+        let gaps = Gaps { min_length: LONG_BYTES, strings: Vec::new(), bytes: 0 };
+        with_message(cx, (stack, 2), MAX_FRAME_BYTES, Some(gaps), |_, bytes, gaps| push_frame(stack, bytes, gaps))?;
         Ok(Return::Values(1))
     }
 
     /// `greeting(reads_too, "_link", node) -> frame`: the first frame of a connection.
     pub(super) fn greeting(cx, stack) {
         let mark = stack.truth(1).then_some(READS_TOO);
-        with_message(cx, (stack, 2), MAX_FRAME_BYTES, |_, bytes| push_frame(stack, &[bytes, mark.as_slice()].concat()))?;
+        with_message(cx, (stack, 2), MAX_FRAME_BYTES, None, |_, bytes, _| push_frame(stack, &[bytes, mark.as_slice()].concat(), None))?;
         Ok(Return::Values(1))
     }
 
@@ -123,9 +121,14 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `write(connection, frame)`: like the connection's `send`.
+    /// `write(connection, frame[, sent])`: like the connection's `send`, but without the bytes that were sent before. With `false`
+    /// in their place, it never waits.
     pub(super) fn write(cx, stack) {
-        send_parts(cx, stack, &slices(&parts_at(stack, 2)?), 0)
+        let extent = match stack.kind(3) {
+            LuaType::Boolean => Extent::Beginning,
+            _ => Extent::After(stack.number(3).unwrap_or(0.0) as usize),
+        };
+        send_parts(cx, stack, &slices(&parts_at(stack, 2)?), extent)
     }
 
     /// `is_acknowledged(connection) -> boolean`: whether the peer's machine has everything that was written.

@@ -16,7 +16,7 @@ pub(crate) use mailbox::receive;
 use super::events::deadline_from;
 use super::rpc::{Host, host_at, link, spans};
 use super::{function_table, job, lists};
-use crate::codec::message::{EncodeError, encode_message};
+use crate::codec::message::{EncodeError, Gaps, encode_message};
 use crate::host::OutputStream;
 use crate::native;
 use crate::vm::raw::node_value::{self, Origin};
@@ -56,6 +56,12 @@ pub const MODULE: NativeModule = NativeModule {
         stack.push_int(frames::MAX_FRAME_BYTES as i64);
         stack.set_field(-2, c"max_frame_bytes");
     },
+};
+
+/// Another name in [`MODULE`] would change the order of `pairs` when a recording of an earlier release is replayed.
+pub const LINKS_MODULE: NativeModule = NativeModule {
+    name: "splay.messages_links_core",
+    open: |_, stack| function_table(stack, &[(c"run_next", run_next)]),
 };
 
 /// Largest payload of a datagram over IPv4.
@@ -171,11 +177,12 @@ fn with_message(
     cx: &Ctx,
     (stack, index): (Stack, i32),
     max_bytes: usize,
-    use_bytes: impl FnOnce(Kind, &[u8]),
+    mut gaps: Option<Gaps>,
+    use_bytes: impl FnOnce(Kind, &[u8], Option<Gaps>),
 ) -> Result<(), NativeError> {
     let (kind, mut bytes) = (check_kind(cx, stack, index)?, OUTGOING.take());
     bytes.clear();
-    encode_message(stack, index, max_bytes, &mut bytes).map_err(|error| {
+    encode_message(stack, index, max_bytes, &mut bytes, gaps.as_mut()).map_err(|error| {
         let advice = if error == EncodeError::TooLarge(MAX_DATAGRAM_BYTES) {
             " do not fit into a datagram; use a reliable link"
         } else {
@@ -183,7 +190,7 @@ fn with_message(
         };
         format!("message {}: {error}{advice}", cx.totals.kinds.borrow().name(kind))
     })?;
-    use_bytes(kind, &bytes);
+    use_bytes(kind, &bytes, gaps);
     if bytes.capacity() <= 2 * MAX_DATAGRAM_BYTES {
         OUTGOING.set(bytes);
     }
@@ -225,7 +232,7 @@ fn seconds_at(stack: Stack, index: i32, least: f64) -> Result<Duration, NativeEr
 #[inline]
 pub(super) fn send_to_one(cx: &Ctx, stack: Stack) -> Result<Return, NativeError> {
     let (to, socket) = (check_address(stack, 1)?, open_socket(cx, stack)?);
-    with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, |kind, bytes| {
+    with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, None, |kind, bytes, _| {
         send_datagram(cx, socket, to, kind, bytes)
     })?;
     Ok(Return::Values(0))
@@ -234,7 +241,7 @@ pub(super) fn send_to_one(cx: &Ctx, stack: Stack) -> Result<Return, NativeError>
 /// `broadcast(nodes, kind, ...)`
 pub(super) fn send_to_all(cx: &Ctx, stack: Stack) -> Result<Return, NativeError> {
     let (all, socket) = (check_nodes(stack, 1)?, open_socket(cx, stack)?);
-    with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, |kind, bytes| {
+    with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, None, |kind, bytes, _| {
         all.into_iter().for_each(|to| send_datagram(cx, socket, to, kind, bytes));
     })?;
     Ok(Return::Values(0))
@@ -348,12 +355,20 @@ if !stack.wants_results() {
         Ok(Return::Values(0))
     }
 
-    /// `linger(hook)`: see [`Ctx::set_end_hook`]. `linger(thread)`: see [`Ctx::let_outlive_program`].
+    /// `linger(hook)`: see [`Ctx::set_end_hook`]. `linger(thread, is_free)`: see [`Ctx::let_outlive_program`].
     fn linger(cx, stack) {
         match stack.bytes(1).as_deref().and_then(thread_named) {
-            Some(id) => cx.let_outlive_program(id),
+            Some(id) => cx.let_outlive_program(id, stack.truth(2)),
             None => cx.set_end_hook(stack),
         }
+        Ok(Return::Values(0))
+    }
+
+    /// `run_next(f)`: see [`Ctx::spawn_next`].
+    fn run_next(cx, stack) {
+        stack.check_function(1)?;
+        stack.set_top(1);
+        cx.let_outlive_program(cx.spawn_next(stack), true);
         Ok(Return::Values(0))
     }
 

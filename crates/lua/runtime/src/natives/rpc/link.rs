@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use splay_drivers::driver::{Family, SocketId, SocketOption, Transport};
 
@@ -155,10 +156,10 @@ pub fn send_to(cx: &Ctx, socket: SocketId, kind: Kind, data: &[u8], to: SocketAd
 pub fn try_send_to(cx: &Ctx, socket: SocketId, data: &[u8], to: SocketAddr) -> Result<(), String> {
     guard::may_send(cx, data.len()).map_err(|refused| refused.to_string())?;
     if !guard::drops_datagram(cx) {
-        let mut sent = cx.driver().send_to(socket, data, to);
+        let mut sent = cx.driver().post_to(socket, data, to);
         if sent.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
             // The error is that of an earlier datagram.
-            sent = cx.driver().send_to(socket, data, to);
+            sent = cx.driver().post_to(socket, data, to);
         }
         sent.map_err(|error| text(&error))?;
     }
@@ -298,9 +299,24 @@ impl Incoming {
 pub struct Outbound {
     data: Vec<u8>,
     sent: usize,
+    flushed_at: Duration,
 }
 
+/// On real sockets, frames wait this long for others of the same pass, which saves system calls.
+const MAX_BATCH_TIME: Duration = Duration::from_micros(200);
+
 impl Outbound {
+    /// Sends now if other threads' work may hold up the end of the pass. The flush at that end meets any error again.
+    pub fn flush_if_urgent(&mut self, cx: &Ctx, socket: SocketId) {
+        let now = cx.now();
+        let is_urgent = cx.totals.spends.get() || now > self.flushed_at.max(cx.pass_start()) + MAX_BATCH_TIME;
+        // A recording of an earlier release has that release's batches.
+        if is_urgent && crate::registry::earlier_libraries().is_none() {
+            self.flushed_at = now;
+            let _ = self.flush(cx, socket);
+        }
+    }
+
     /// Where to append.
     pub fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.data

@@ -215,7 +215,18 @@ impl Peer {
             self.in_flight.set(self.in_flight.get() + 1);
             self.out.borrow_mut().buffer().extend_from_slice(&call.frame);
         }
+        if self.connected.get() && queue.back().is_some_and(|number| calls.contains_key(number)) {
+            cx.warn("rpcq window", || {
+                format!(
+                    "calls had to wait because splay.rpcq allows only {window} outstanding calls per connection, which limits \
+                     throughput; raise `rpcq.settings.window_size`"
+                )
+            });
+        }
         drop((calls, queue));
+        if let Some(socket) = self.socket.get().filter(|_| self.connected.get()) {
+            self.out.borrow_mut().flush_if_urgent(cx, socket);
+        }
         if !self.flush_planned.replace(true) {
             let peer = self.shared();
             cx.defer(Box::new(move |cx| {

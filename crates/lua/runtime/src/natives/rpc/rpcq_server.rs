@@ -292,6 +292,9 @@ impl Connection {
             let frame = out.buffer()[start..].to_vec();
             self.session.borrow().keep(number, frame);
         }
+        if self.is_open() {
+            out.flush_if_urgent(cx, self.socket);
+        }
         drop(out);
         self.plan_flush(cx);
     }

@@ -12,7 +12,9 @@ use super::guard::{self, RESTRICTED};
 use super::object::{Sock, fail, text};
 use super::send::LONG_BYTES;
 use super::stream::{return_later, unwatch, wait_for};
-use crate::vm::{Ctx, DeadlineResult, Interest, LuaBytes, NativeError, NativeResult, Request, Return, Stack};
+use crate::vm::{
+    Ctx, DeadlineResult, Interest, LuaBytes, NativeError, NativeResult, Request, Return, Stack, long_strings,
+};
 
 /// Bytes read from the system at once. One buffer per worker serves all sockets.
 const SCRATCH_BYTES: usize = 64 * 1024;
@@ -83,7 +85,7 @@ struct StreamReceive {
 
 /// Result of a step.
 enum ReceiveStep {
-    /// `data` is complete.
+    /// All bytes are there.
     Done,
     /// Nothing more has arrived.
     Blocked,
@@ -127,8 +129,9 @@ impl StreamReceive {
             let excess = count.saturating_sub(*missing);
             *missing -= count - excess;
             if *missing == 0 {
-                shared.drain_into(&mut self.data);
-                self.sock.put_back(self.data.split_off(self.data.len() - excess), 0);
+                let used = shared.len() - excess;
+                self.sock.put_back(shared.copy(used..shared.len()), 0);
+                *shared = shared.pieces(used).collect();
             }
             return Ok((count, *missing == 0));
         }
@@ -156,6 +159,12 @@ impl StreamReceive {
             shared.drain_into(&mut self.data);
         }
         &self.data
+    }
+
+    fn push_complete(&mut self, stack: Stack) {
+        let Some(shared) = self.shared.take() else { return stack.push_bytes(&self.data) };
+        let head = std::iter::once(std::mem::take(&mut self.data).into());
+        long_strings::push(stack, head.chain(shared.pieces(shared.len())).collect());
     }
 
     fn step(&mut self, cx: &Ctx) -> ReceiveStep {
@@ -200,7 +209,7 @@ impl Request for StreamReceive {
     fn poll(&mut self, cx: &Ctx, stack: Stack) -> Option<i32> {
         match self.step(cx) {
             ReceiveStep::Done => {
-                stack.push_bytes(&self.data);
+                self.push_complete(stack);
                 Some(1)
             }
             ReceiveStep::Blocked => {
@@ -270,7 +279,7 @@ pub(super) fn begin(cx: &Ctx, stack: Stack, sock: Rc<Sock>) -> NativeResult {
         StreamReceive { sock, pattern, data: prefix.to_vec(), prefix: prefix.len(), shared, is_announced };
     match receive.step(cx) {
         ReceiveStep::Done => {
-            stack.push_bytes(&receive.data);
+            receive.push_complete(stack);
             Ok(Return::Values(1))
         }
         ReceiveStep::Failed(text) => {

@@ -11,7 +11,7 @@ use super::guard::{self, RESTRICTED};
 use super::object::{ConnectAttempt, Sock, SocketClass, fail, text, this_socket};
 use super::stream::{return_later, unwatch, wait_for};
 use crate::native;
-use crate::vm::{Ctx, DeadlineResult, Interest, NativeResult, Request, Return, Stack};
+use crate::vm::{Ctx, DeadlineResult, Interest, NativeResult, Request, Return, Stack, long_strings};
 
 /// From this length on, sharing bytes is cheaper than copying them.
 pub(crate) const LONG_BYTES: usize = 8 << 10;
@@ -20,7 +20,7 @@ thread_local! {
     static COPIES: RefCell<Copies> = RefCell::default();
 }
 
-fn keep(bytes: &[u8]) -> SharedBytes {
+pub(crate) fn keep(bytes: &[u8]) -> SharedBytes {
     if bytes.len() < LONG_BYTES { bytes.into() } else { COPIES.with_borrow_mut(|copies| copies.share(bytes)) }
 }
 
@@ -90,11 +90,28 @@ impl Request for StreamSend {
     }
 }
 
-/// Sends parts as one write on the connection that is the first argument. `offset` bytes of the program's string precede them.
-pub(crate) fn send_parts(cx: &Ctx, stack: Stack, parts: &[&[u8]], offset: usize) -> NativeResult {
+/// The part of a write to send, and whether to wait for room.
+#[derive(Clone, Copy)]
+pub(crate) enum Extent {
+    /// Everything. This many bytes of the program's string precede it.
+    All(usize),
+    /// Whatever fits now. If that isn't everything, it fails with the reason "full".
+    Beginning,
+    /// What is left after a beginning of this length.
+    After(usize),
+}
+
+/// Sends parts as one write on the connection that is the first argument.
+pub(crate) fn send_parts(cx: &Ctx, stack: Stack, parts: &[&[u8]], extent: Extent) -> NativeResult {
+    let length: usize = parts.iter().map(|part| part.len()).sum();
+    let (offset, skipped) = match extent {
+        Extent::All(offset) => (offset, 0),
+        Extent::Beginning => (0, 0),
+        Extent::After(sent) => (sent, sent.min(length)),
+    };
     let sock = this_socket(stack, &[SocketClass::Client])?.clone();
     let mut request = StreamSend { sock: sock.clone(), unsent: ByteQueue::default(), last: 0 };
-    if guard::may_send(cx, parts.iter().map(|part| part.len()).sum()).is_err() {
+    if guard::may_send(cx, length - skipped).is_err() {
         return Ok(Return::Values(request.push_result(stack, Err(RESTRICTED))));
     }
     request.last = offset;
@@ -107,14 +124,24 @@ pub(crate) fn send_parts(cx: &Ctx, stack: Stack, parts: &[&[u8]], offset: usize)
     // A simulated network would copy whatever it takes from the string.
     let shares = |data: &[u8]| data.len() >= LONG_BYTES && cx.driver().is_virtual() && !sock.is_impatient();
     let result = match *parts {
-        [data] if !shares(data) => request.send_in_place(cx, data),
+        [data] if !shares(data) => request.send_in_place(cx, &data[skipped..]),
         _ => {
-            parts.iter().for_each(|part| request.unsent.push(keep(part)));
+            for part in parts {
+                match long_strings::contents(stack, part) {
+                    Some(mut contents) => contents.move_to(&mut request.unsent, part.len()),
+                    None => request.unsent.push(keep(part)),
+                }
+            }
+            request.unsent.consume(skipped);
             request.send_unsent(cx)
         }
     };
     match result {
         Ok(()) => Ok(Return::Values(request.push_result(stack, Ok(())))),
+        Err(error) if matches!(extent, Extent::Beginning) => {
+            let reason = if error.kind() == ErrorKind::WouldBlock { "full".to_owned() } else { text(&error) };
+            Ok(Return::Values(request.push_result(stack, Err(&reason))))
+        }
         Err(error) if error.kind() != ErrorKind::WouldBlock => {
             return_later(cx, stack, move |stack| request.push_result(stack, Err(&text(&error))))
         }
@@ -146,6 +173,6 @@ native! {
         this_socket(stack, &[SocketClass::Client])?;
         let data = stack.check_bytes(2)?;
         let (offset, end) = range(stack, data.len());
-        send_parts(cx, stack, &[data.get(offset..end).unwrap_or_default()], offset)
+        send_parts(cx, stack, &[data.get(offset..end).unwrap_or_default()], Extent::All(offset))
     }
 }

@@ -535,6 +535,10 @@ impl<'a> Stack<'a> {
         if let Some(member) = Ctx::shared_instance_of(self) {
             member.forget(reference);
         }
+        self.forget_for_all(reference);
+    }
+    /// Removes a value of [`Stack::store_for_all`].
+    pub(in crate::vm) fn forget_for_all(self, reference: i32) {
         unsafe { ffi::luaL_unref(self.0, ffi::LUA_REGISTRYINDEX, reference) }
     }
     /// Pushes `tostring(value)`.

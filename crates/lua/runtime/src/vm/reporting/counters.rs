@@ -4,12 +4,13 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
+use splay_drivers::driver::Driver;
 use splay_model::NodeLists;
 
 use super::checks::CheckTotals;
 use super::layers::LayerTotals;
 use super::traffic::TrafficTable;
-use crate::host::{Report, Sample};
+use crate::host::{Report, Sample, SentTraffic};
 use crate::vm::WorkerActivity;
 use crate::vm::inspection::observation::Observation;
 use crate::vm::raw::node_value::HostTable;
@@ -54,6 +55,8 @@ pub struct WorkerTotals {
     pub core: RefCell<Option<splay_model::script::Core>>,
     /// Some instance has had work for its processor.
     pub spends: Cell<bool>,
+    /// The CPU time that all instances have been charged.
+    pub(crate) cpu: Cell<Duration>,
     /// Instances announce their steps to the driver.
     pub follows_steps: Cell<bool>,
     /// Traffic and calls, which other OS threads read.
@@ -83,16 +86,43 @@ pub struct WorkerTotals {
 
 impl WorkerTotals {
     /// Reports the messages of the instances that have ended since the last call.
-    pub(in crate::vm) fn report_counts(&self, at: Duration, sink: &mut dyn FnMut(Report)) {
-        self.report_traffic(at, sink);
+    pub(in crate::vm) fn report_counts(
+        &self,
+        at: Duration,
+        driver: &mut dyn Driver,
+        sink: &mut dyn FnMut(Report),
+    ) {
+        self.report_traffic(at, driver, sink);
         let kinds = self.kinds.borrow_mut().take_counts();
         if !kinds.is_empty() {
             sink(Report::Counted { at, kinds });
         }
     }
 
-    pub(crate) fn report_traffic(&self, at: Duration, sink: &mut dyn FnMut(Report)) {
-        let rows = self.traffic.borrow_mut().take(&self.kinds.borrow());
+    /// Returns whether this is the first warning about a topic.
+    pub(crate) fn is_new_topic(&self, topic: &'static str) -> bool {
+        let mut warned = self.warned.borrow_mut();
+        let is_new = !warned.contains(&topic);
+        warned.extend(is_new.then_some(topic));
+        is_new
+    }
+
+    /// Reports what the instances have sent, and what the driver has dropped.
+    pub(crate) fn report_traffic(&self, at: Duration, driver: &mut dyn Driver, sink: &mut dyn FnMut(Report)) {
+        let (mut rows, drops) = (self.traffic.borrow_mut().take(&self.kinds.borrow()), driver.take_drops());
+        for (cause, packets) in drops.iter() {
+            rows.push(SentTraffic {
+                group: String::new(),
+                kind: cause.metric(),
+                messages: packets as i64,
+                bytes: 0,
+            });
+        }
+        for text in drops.iter().filter_map(|(cause, _)| cause.warning()).chain(driver.warning()) {
+            if self.is_new_topic(text) {
+                sink(Report::Warning { instance: 0, at, text: text.to_owned() });
+            }
+        }
         if !rows.is_empty() {
             sink(Report::Sent { at, rows });
         }

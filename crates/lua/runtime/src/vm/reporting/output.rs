@@ -26,8 +26,7 @@ impl Ctx {
     /// Warns the user, once for each topic in a worker.
     #[cold]
     pub(crate) fn warn(&self, topic: &'static str, text: impl FnOnce() -> String) {
-        if !self.totals.warned.borrow().contains(&topic) {
-            self.totals.warned.borrow_mut().push(topic);
+        if self.totals.is_new_topic(topic) {
             let (instance, at) = (self.number, self.driver.borrow().wall());
             self.report(Report::Warning { instance, at, text: text() });
         }

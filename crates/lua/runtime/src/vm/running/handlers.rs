@@ -42,7 +42,8 @@ impl Ctx {
         if code == ffi::LUA_OK && matches!(self.running.get(), Running::Handler(_)) {
             self.running.set(previous);
             add(&self.counters.ended, 1);
-            return self.release_coroutine(coroutine, true);
+            self.release_coroutine(coroutine, true);
+            return self.run_next_thread();
         }
         let id = self.current_thread().expect("the handler runs");
         self.running.set(previous);

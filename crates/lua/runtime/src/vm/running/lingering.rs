@@ -30,10 +30,11 @@ impl Ctx {
         self.extension::<EndHook>().0.set(stack.store());
     }
 
-    /// Lets a thread run after the end of the program.
-    pub(crate) fn let_outlive_program(&self, id: ThreadId) {
+    /// Lets a thread run after the end of the program. `is_free`: it only moves bytes, as the other transports do without a
+    /// thread, so `--cpu-model` charges nothing for resuming it.
+    pub(crate) fn let_outlive_program(&self, id: ThreadId, is_free: bool) {
         if let Some(thread) = self.threads().borrow_mut().get_mut(id) {
-            thread.outlives_program = true;
+            (thread.outlives_program, thread.is_free) = (true, is_free);
         }
     }
 

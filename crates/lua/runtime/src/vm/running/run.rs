@@ -60,6 +60,23 @@ impl Ctx {
         id
     }
 
+    /// Like [`Ctx::spawn`], but the thread runs as soon as the present one waits or ends, even during a charge. It must not wait.
+    pub(crate) fn spawn_next(&self, from: Stack) -> ThreadId {
+        // It's queued too, for callers that aren't threads.
+        let id = self.spawn(from);
+        self.rare().next_thread.set(Some(id));
+        id
+    }
+
+    #[inline]
+    pub(super) fn run_next_thread(&self) {
+        if let Some(id) =
+            self.rare.get().and_then(|rare| rare.next_thread.take()).filter(|_| !self.exiting.get())
+        {
+            self.resume_unless(false, id, 0);
+        }
+    }
+
     /// Queues a coroutine object (on top of `from`, popped) as a thread.
     pub fn adopt(&self, from: Stack) -> Option<ThreadId> {
         let coroutine = Coroutine::adopt(from)?;
@@ -100,6 +117,10 @@ impl Ctx {
 
     /// Resumes a thread with the topmost values of its stack, at once or at the end of a charge.
     pub(in crate::vm) fn resume(&self, id: ThreadId, arguments: i32) {
+        self.resume_unless(self.is_charged.get(), id, arguments);
+    }
+
+    fn resume_unless(&self, is_postponed: bool, id: ThreadId, arguments: i32) {
         let coroutine = {
             let mut threads = self.threads().borrow_mut();
             let Some(thread) = threads.get_mut(id) else { return };
@@ -107,11 +128,13 @@ impl Ctx {
             if self.is_lingering.get() && !thread.outlives_program {
                 return;
             }
-            if self.is_charged.get() {
+            if is_postponed {
                 self.keep_cause(Effect::Thread(id));
                 return self.rare().postponed.borrow_mut().push_back((id, arguments));
             }
             thread.status = ThreadStatus::Running;
+            // This cancels the count in `resume_coroutine`.
+            self.counters.resumes.update(|resumes| resumes.wrapping_sub(thread.is_free.into()));
             thread.coroutine
         };
         let previous = self.running.replace(Running::Thread(id));
@@ -147,6 +170,7 @@ impl Ctx {
             ffi::LUA_OK => self.returned(id, coroutine),
             _ => self.failed(id, coroutine, cut),
         }
+        self.run_next_thread();
     }
 
     fn suspended(&self, id: ThreadId, coroutine: Coroutine) {

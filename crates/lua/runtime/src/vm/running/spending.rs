@@ -161,11 +161,16 @@ impl Ctx {
         }
     }
 
+    pub(in crate::vm) fn count_cpu(&self, spent: Duration) {
+        self.rare().cpu.update(|cpu| cpu + spent);
+        self.totals.cpu.update(|cpu| cpu + spent);
+    }
+
     /// Counts the work up to `now`, and ends the pieces that are done.
     fn finish_work(&self, now: Duration) {
         loop {
             let (worked, ended) = self.processor(|processor| processor.advance(now));
-            self.rare().cpu.update(|cpu| cpu + worked);
+            self.count_cpu(worked);
             match ended {
                 Some(Purpose::Spend(_, thread)) => {
                     self.set_deadline(thread, Some(self.processor(|processor| processor.counted_until)));
@@ -247,6 +252,15 @@ impl Instance {
         let processor = self.context().existing_extension::<RefCell<Processor>>()?;
         let processor = processor.borrow();
         processor.pieces.front().map(|piece| processor.counted_until + piece.left)
+    }
+
+    /// The CPU time that the present piece has taken, and that isn't counted yet.
+    pub fn uncounted_work(&self, now: Duration) -> Option<Duration> {
+        let processor = self.context().existing_extension::<RefCell<Processor>>()?;
+        let processor = processor.borrow();
+        let piece =
+            processor.pieces.front().filter(|piece| piece.device == Device::Cpu && !processor.is_paused)?;
+        Some(piece.left.min(now.saturating_sub(processor.counted_until)))
     }
 
     /// Ends the pieces that are done.

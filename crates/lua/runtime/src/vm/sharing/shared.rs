@@ -22,6 +22,7 @@ use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
 use super::common_functions::CommonFunctions;
+use super::long_strings::{self, LongStrings};
 use super::lua_state::InstanceCell;
 use super::standard_globals::{GivenGlobals, StandardGlobals};
 use super::string_cache::{Sent, ShortTexts};
@@ -90,6 +91,7 @@ pub struct SharedState {
     addresses: Cell<c_int>,
     sent: Sent,
     short_texts: ShortTexts,
+    long_strings: LongStrings,
 }
 
 /// A Lua file that is compiled once for all instances.
@@ -219,6 +221,7 @@ impl SharedState {
             addresses: Cell::new(0),
             sent: Sent::new(stack),
             short_texts: ShortTexts::new(stack),
+            long_strings: LongStrings::default(),
         }))
     }
 
@@ -268,7 +271,10 @@ pub(crate) fn push_text(stack: Stack, text: &[u8]) {
         address || member.vm.short_texts.push(stack, text)
     });
     if !known {
-        stack.push_bytes(text);
+        match long_strings::contents(stack, text) {
+            Some(contents) => long_strings::push(stack, contents),
+            None => stack.push_bytes(text),
+        }
     }
 }
 
@@ -287,6 +293,10 @@ fn write_ipv4(stack: Stack, address: Ipv4Addr) {
 }
 
 impl SharedInstance {
+    pub(super) fn long_strings(&self) -> &LongStrings {
+        &self.vm.long_strings
+    }
+
     /// Prepares the state for this instance, which begins to run.
     #[inline]
     pub fn begin(&self) {

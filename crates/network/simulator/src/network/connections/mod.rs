@@ -11,7 +11,6 @@ use splay_drivers::driver::Owner;
 use splay_model::faults::NodeSet;
 use splay_runtime::vm::raw::prefetch::fetch;
 use splay_tcp_model::byte_queue::ByteQueue;
-use splay_tcp_model::link_queue::MTU_BYTES;
 use splay_tcp_model::shared_bytes::SharedBytes;
 use splay_tcp_model::tcp::{self, Connection, Failure, Side, State};
 
@@ -24,10 +23,6 @@ use super::{Event, HostId, Network};
 use crate::model::{KnownPath, node};
 use crate::time::{Time, nanoseconds};
 use route::{ObservedWrites, Route};
-
-/// Bytes for which a flow reserves limited links at a time. Fewer leave links idle that several paths share; more
-/// delay the other flows.
-pub(super) const TURN_BYTES: usize = 3 * MTU_BYTES;
 
 /// One end of the connection with a number.
 #[derive(Debug, Clone, Copy)]
@@ -102,7 +97,6 @@ impl Network {
                 .model
                 .as_ref()
                 .map_or(nanoseconds(tcp::CONNECTION_TIMEOUT), |model| model.give_up()),
-            turn_bytes: TURN_BYTES,
         };
         let connection = Connection::new(self.now, config, socket.options.of_connection());
         let port = if socket.claimed { self.use_port(client, addresses.from()) } else { None };
@@ -200,23 +194,51 @@ impl Network {
         });
     }
 
+    /// Hands a segment that has left the limited links back to its connection.
+    pub(super) fn take_segment(
+        &mut self,
+        from: ConnectionEnd,
+        ticket: u32,
+        has_arrived: bool,
+        is_faulted: bool,
+    ) {
+        let mut entry =
+            self.connections.0[from.number as usize].take().expect("a connection outlives its segments");
+        self.fetch_entry(&entry);
+        let (now, mut route) = (self.now, Route::new(self, from.number, &mut entry.attached));
+        route.is_late[from.side as usize] = is_faulted;
+        entry.connection.leave_links(now, from.side, ticket, has_arrived, &mut route);
+        self.run_entry(from.number, entry);
+    }
+
     /// Does the work that is due on a connection, and schedules its next event. An event that a call has made
     /// needless finds no work.
     pub(super) fn run_connection(&mut self, number: u32) {
-        let Some(mut entry) = self.connections.0.get_mut(number as usize).and_then(Option::take) else {
+        let Some(entry) = self.connections.0.get_mut(number as usize).and_then(Option::take) else {
             return;
         };
-        fetch(&*entry);
-        let (now, Entry { connection, attached, scheduled_at, is_behind }) = (self.now, &mut *entry);
-        attached
+        self.fetch_entry(&entry);
+        self.run_entry(number, entry);
+    }
+
+    #[inline]
+    fn fetch_entry(&self, entry: &Entry) {
+        fetch(entry);
+        entry
+            .attached
             .ends
             .iter()
             .filter_map(|end| end.socket)
             .for_each(|socket| fetch_socket(&self.sockets, socket.id));
+    }
+
+    fn run_entry(&mut self, number: u32, mut entry: Box<Entry>) {
+        let (now, Entry { connection, attached, scheduled_at, is_behind }) = (self.now, &mut *entry);
         let mut next_event_at = connection.advance(now, &mut Route::new(self, number, attached));
-        // In a queue that all flows share, acknowledgements have to take their places on time.
-        *is_behind =
-            connection.has_long_transfer() && !self.model.as_ref().is_some_and(|model| model.is_fifo());
+        // On limited links, acknowledgements have to take their places on time.
+        let is_limited =
+            connection.has_segments_in_links() || attached.ends.iter().any(|end| end.path.is_limited);
+        *is_behind = !is_limited && connection.has_long_transfer();
         if *is_behind {
             next_event_at = connection.next_urgent_at();
         }
@@ -226,7 +248,7 @@ impl Network {
                 listener.local_handshakes = listener.local_handshakes.saturating_sub(1);
             }
         }
-        let mut is_over = true;
+        let mut is_over = !connection.has_segments_in_links();
         for (side, attachment) in Side::BOTH.into_iter().zip(&mut attached.ends) {
             self.update_end(ConnectionEnd { number, side }, connection, attachment);
             is_over &= attachment.socket.is_none() && connection.is_over(side);

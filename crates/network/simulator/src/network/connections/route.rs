@@ -4,12 +4,13 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use splay_drivers::driver::Owner;
-use splay_tcp_model::fifo::{Crossing, Passage};
+use splay_tcp_model::links::Flow;
 use splay_tcp_model::shared_bytes::SharedBytes;
 use splay_tcp_model::tcp::{Admission, Handshake, Path, Side};
 
 use super::{Attachments, ConnectionEnd};
 use crate::model::{KnownPath, NetworkModel, is_modelled};
+use crate::network::limited::{Cargo, Parcel};
 use crate::network::socket::{Carrier, SocketRef};
 use crate::network::{Fate, Network};
 use crate::observer::ConnectionId;
@@ -42,7 +43,7 @@ pub(super) struct Route<'a> {
     attached: &'a mut Attachments,
     hosts: [Owner; 2],
     /// By side: a fault has changed the last delay.
-    is_late: [bool; 2],
+    pub(super) is_late: [bool; 2],
 }
 
 impl<'a> Route<'a> {
@@ -109,23 +110,27 @@ impl<'a> Route<'a> {
 }
 
 impl Path for Route<'_> {
-    fn queue_limit(&mut self, from: Side) -> Option<u32> {
-        self.model(from)?.1.queue_limit
+    fn is_limited(&mut self, from: Side) -> bool {
+        self.model(from).is_some_and(|(_, path)| path.is_limited)
     }
 
-    fn reserve(&mut self, from: Side, now: Time, bytes: usize) -> Time {
-        // An acknowledgement that is handled late waits for as long as it would have to now.
-        let late = self.network.now - now;
-        self.model(from).map_or(now, |(model, path)| model.reserve_on(path, now + late, bytes) - late)
-    }
-
-    fn is_fifo(&mut self, from: Side) -> bool {
-        self.model(from).is_some_and(|(model, _)| model.is_fifo())
-    }
-
-    fn cross(&mut self, from: Side, now: Time, crossing: &mut Crossing) -> Passage {
-        let (here, there) = self.hosts(from);
-        self.model(from).map_or(Passage::Passed(now), |(model, _)| model.cross(here, there, now, crossing))
+    fn enter_links(&mut self, from: Side, _now: Time, ticket: u32, bytes: usize) {
+        let hosts @ (here, there) = self.hosts(from);
+        let Network { model: Some(model), links, now, .. } = self.network else {
+            unreachable!("only a model has limited links")
+        };
+        let route = self.attached.ends[from as usize]
+            .path
+            .route
+            .get_or_insert_with(|| model.route(links, here, there));
+        let cargo = Cargo::Segment(ConnectionEnd { number: self.number, side: from }, ticket);
+        links.send(
+            *now,
+            route.clone(),
+            Flow::of_connection(self.number.into()),
+            bytes,
+            Parcel { hosts, is_faulted: false, cargo },
+        );
     }
 
     fn loses(&mut self, from: Side) -> bool {
@@ -155,7 +160,7 @@ impl Path for Route<'_> {
         self.network.is_paused(self.hosts[side as usize])
     }
 
-    fn observe(&mut self, from: Side, bytes: Range<u64>, arrives: Option<Time>) {
+    fn observe(&mut self, from: Side, bytes: Range<u64>, left: Time, arrives: Option<Time>) {
         if self.attached.ends[from as usize].writes.0.is_empty() {
             return;
         }
@@ -171,7 +176,7 @@ impl Path for Route<'_> {
                 let start = bytes.start.saturating_sub(*offset) as usize;
                 self.network.observe_loss(hosts, connection, &write[start..end.min(write.len())]);
             } else if end >= write.len() {
-                self.network.observe(hosts, Fate { arrives, faulted }, connection, write);
+                self.network.observe_since(left, hosts, Fate { arrives, faulted }, connection, write);
                 complete += 1;
             }
         }

@@ -6,7 +6,8 @@
 use std::collections::VecDeque;
 
 use splay_drivers::driver::{Owner, SharedBytes};
-use splay_model::topology::DEFAULT_QUEUE_PACKETS;
+use splay_model::drops::DropCause;
+use splay_model::queues::DEFAULT_DATAGRAMS;
 
 use super::IdealEnd;
 use crate::model::flow_queue::Completion;
@@ -122,7 +123,7 @@ impl Network {
         if self.queues.waiting(key) == 0 && !model.is_limited(here, there) {
             return self.leave_host(from, transmission);
         }
-        let links = model.route(here, there);
+        let links = model.capacities(here, there);
         let mut due = Vec::new();
         match transmission {
             Transmission::Bytes(bytes) => {
@@ -372,11 +373,11 @@ impl Network {
         datagram: Datagram,
     ) {
         let Some(model) = &mut self.model else { return };
-        let (links, queue) = (model.route(here, there), model.queue_packets(here, there));
+        let (links, queue) = (model.capacities(here, there), model.queue_packets(here, there));
         let key = Flow::Datagrams(here, there);
         // One datagram is being sent, the others wait.
-        if self.queues.waiting(key) > queue.unwrap_or(DEFAULT_QUEUE_PACKETS) as usize {
-            return self.lose_datagram((here, there), &datagram);
+        if self.queues.waiting(key) > queue.unwrap_or(DEFAULT_DATAGRAMS) as usize {
+            return self.lose_datagram((here, there), &datagram, DropCause::Queue);
         }
         let (bytes, mut due) = (datagram.bytes.len(), Vec::new());
         self.queues.push(self.now, key, &links, bytes, Transmission::Datagram(Box::new(datagram)), &mut due);
@@ -394,7 +395,7 @@ impl Network {
             let mut due = Vec::new();
             let transmissions = self.queues.take(self.now, key, &mut due);
             let Some(model) = &mut self.model else { return };
-            let links = model.route(here, there);
+            let links = model.capacities(here, there);
             for (bytes, transmission) in transmissions {
                 self.queues.push(self.now, key, &links, bytes, transmission, &mut due);
             }

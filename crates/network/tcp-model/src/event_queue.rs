@@ -5,21 +5,21 @@ use std::collections::VecDeque;
 use slab::Slab;
 use splay_scheduler::calendar::{Calendar, PREFETCH_BATCH};
 
-use crate::time::Time;
+use crate::Nanos;
 
 /// Time of an event and its number in the order of scheduling.
-type Turn = (Time, u64);
+type Turn = (Nanos, u64);
 
 /// The part of a queue that has an event.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum QueuePart {
+pub enum QueuePart {
     Lane,
     Calendar,
 }
 
 /// Events that wait for their time.
 #[derive(Debug)]
-pub(super) struct EventQueue<E> {
+pub struct EventQueue<E> {
     /// Events that were scheduled in the order of their times. Most are if packets have similar delays; they
     /// need no sorting and are adjacent in memory.
     lane: VecDeque<(Turn, E)>,
@@ -45,7 +45,7 @@ impl<E> Default for EventQueue<E> {
 
 impl<E> EventQueue<E> {
     #[inline]
-    pub(super) fn schedule(&mut self, at: Time, event: E) {
+    pub fn schedule(&mut self, at: Nanos, event: E) {
         if self.lane.back().is_some_and(|(last, _)| last.0 > at) {
             return self.schedule_late(at, event);
         }
@@ -54,14 +54,14 @@ impl<E> EventQueue<E> {
     }
 
     /// Schedules an event that is later than most, which must not close the lane to them.
-    pub(super) fn schedule_late(&mut self, at: Time, event: E) {
+    pub fn schedule_late(&mut self, at: Nanos, event: E) {
         self.calendar.push(at, (self.planned, self.events.insert(event) as u32));
         self.planned += 1;
     }
 
     /// Time and part of the earliest event.
     #[inline]
-    pub(super) fn first(&self) -> Option<(Time, QueuePart)> {
+    pub fn first(&self) -> Option<(Nanos, QueuePart)> {
         let lane = self.lane.front().map(|(turn, _)| *turn);
         match self.calendar.first() {
             Some((at, (planned, _))) if lane.is_none_or(|lane| (at, planned) < lane) => {
@@ -72,19 +72,25 @@ impl<E> EventQueue<E> {
     }
 
     #[inline]
-    pub(super) fn next(&self) -> Option<Time> {
+    pub fn next(&self) -> Option<Nanos> {
         self.first().map(|(at, _)| at)
+    }
+
+    /// An event that is due soon, but not so soon that prefetching for it would come too late.
+    #[inline]
+    pub fn upcoming(&self) -> Option<&E> {
+        self.lane.get(PREFETCH_BATCH).map(|(_, event)| event)
     }
 
     /// Whether [`EventQueue::coming`] has a batch.
     #[inline]
-    pub(super) fn has_coming(&self) -> bool {
+    pub fn has_coming(&self) -> bool {
         (self.announced == 0 && !self.lane.is_empty()) || self.calendar.has_coming()
     }
 
     /// Visits a batch of the next events, once the last batch has been removed.
     #[inline]
-    pub(super) fn coming<'a>(&'a mut self, mut visit: impl FnMut(&'a E)) {
+    pub fn coming<'a>(&'a mut self, mut visit: impl FnMut(&'a E)) {
         if self.announced == 0 {
             self.announced = self.lane.len().min(PREFETCH_BATCH);
             self.lane.range(..self.announced).for_each(|(_, event)| visit(event));
@@ -94,7 +100,13 @@ impl<E> EventQueue<E> {
 
     /// Removes the earliest event.
     #[inline]
-    pub(super) fn take(&mut self, part: QueuePart) -> Option<E> {
+    pub fn pop(&mut self) -> Option<E> {
+        self.take(self.first()?.1)
+    }
+
+    /// The same, if the caller knows its part from [`EventQueue::first`].
+    #[inline]
+    pub fn take(&mut self, part: QueuePart) -> Option<E> {
         match part {
             QueuePart::Lane => {
                 self.announced = self.announced.saturating_sub(1);
@@ -107,7 +119,7 @@ impl<E> EventQueue<E> {
     }
 
     /// Iterates over all events in any order.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (Time, u64, &E)> {
+    pub fn iter(&self) -> impl Iterator<Item = (Nanos, u64, &E)> {
         let lane = self.lane.iter().map(|((at, planned), event)| (*at, *planned, event));
         let others =
             self.calendar.iter().map(|&(at, (planned, number))| (at, planned, &self.events[number as usize]));
@@ -117,9 +129,9 @@ impl<E> EventQueue<E> {
 
 #[cfg(test)]
 mod tests {
-    use super::{EventQueue, Time};
+    use super::{EventQueue, Nanos};
 
-    fn take<E>(events: &mut EventQueue<E>) -> Option<(Time, E)> {
+    fn take<E>(events: &mut EventQueue<E>) -> Option<(Nanos, E)> {
         let (at, part) = events.first()?;
         events.take(part).map(|event| (at, event))
     }

@@ -1,0 +1,18 @@
+//! Busy links and busy CPUs, and what a run says about its own limits.
+
+mod bursts;
+mod limits;
+mod server;
+mod textbook;
+
+use crate::support::{Outcome, Workspace};
+
+fn splay(workspace: &Workspace, line: &str) -> Outcome {
+    Outcome::of(workspace.splay(&Vec::from_iter(line.split_whitespace()))).ended(0)
+}
+
+/// The numbers in each line that the program has printed.
+fn printed(outcome: &Outcome) -> Vec<Vec<f64>> {
+    let numbers = |line: &str| line.split_whitespace().map(|word| word.parse().expect(line)).collect();
+    outcome.lines().into_iter().map(numbers).collect()
+}
