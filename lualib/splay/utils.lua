@@ -43,7 +43,7 @@ function M.generate_job(position, nb_nodes, first_port, list_size, random)
   setmetatable(nodes, by_call)
   return {
     ref = "local",
-    me = { ip = "127.0.0.1", port = first_port + position - 1 },
+    me = not random and nodes[position] or { ip = "127.0.0.1", port = first_port + position - 1 },
     position = position,
     total = nb_nodes,
     list_type = random and "random" or "head",

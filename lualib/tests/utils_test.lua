@@ -16,6 +16,7 @@ end
 describe("generate_job", function()
   it("makes a head list, indexable and callable", function()
     local job = utils.generate_job(3, 10, 20001)
+    expect(job.me == job.nodes()[job.position]).is_true()
     expect(job.position).equal(3)
     expect(job.list_type).equal("head")
     expect(job.me).same({ ip = "127.0.0.1", port = 20003 })
