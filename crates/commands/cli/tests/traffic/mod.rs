@@ -1,5 +1,7 @@
 //! Tests `splay traffic`: server and client as processes, scripts with hooks, and error messages.
 
+mod throughput;
+
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
@@ -20,7 +22,7 @@ fn both(workspace: &Workspace, workload: &str, server: &[&str], client: &[&str])
     let ports = ports();
     let ports: Vec<&str> = ports.iter().map(String::as_str).collect();
     let line = |own: &[&str]| [&["traffic", workload], &ports[..], own].concat().join("\u{0}");
-    let (serving, asking) = (line(server), line(&[&["-c", "-H", "127.0.0.1", "-l", "1"], client].concat()));
+    let (serving, asking) = (line(server), line(&[&["-c", "-l", "1"], client].concat()));
     std::thread::scope(|scope| {
         let served = scope.spawn(|| {
             let words: Vec<&str> = serving.split('\u{0}').collect();
@@ -230,6 +232,41 @@ fn hooks_in_all_places() {
             assert!(count(&outcome.out, "sendmsg\t") > 10.0, "{workload}: {}", outcome.out);
         }
     }
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn hooks_run_only_when_the_socket_is_ready() {
+    let workspace = Workspace::new();
+    workspace.write(
+        "ready.lua",
+        "local function never_blocking(call)
+           return function(...)
+             local count, err = call(...)
+             assert(count or not err.EAGAIN, 'the socket was not ready')
+             return count, err
+           end
+         end
+         client_sendmsg(never_blocking(sendmsg)) server_sendmsg(never_blocking(sendmsg))
+         client_recvmsg(never_blocking(recvmsg)) server_recvmsg(never_blocking(recvmsg))",
+    );
+    for (workload, options) in [("tcp_stream", "-E"), ("tcp_rr", "-Q20000000"), ("udp_rr", "-Q1")] {
+        let options = ["--script", "ready.lua", options];
+        let (server, client) = both(&workspace, workload, &options, &options);
+        client.ended(0);
+        server.ended(0);
+    }
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn scripts_can_follow_ljsyscall() {
+    let workspace = Workspace::with(include_str!("ljsyscall.lua"));
+    let options = |size| ["-4", "--script", "app.lua", size, "1000"];
+    let (server, client) =
+        both(&workspace, "udp_stream", &options("--buffer_size"), &options("--buffer-size"));
+    client.ended(0);
+    assert!(count(&server.ended(0).out, "checked ") > 0.0);
 }
 
 #[test]

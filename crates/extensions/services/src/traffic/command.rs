@@ -80,12 +80,8 @@ enum Choice {
         common: Common,
         #[command(flatten)]
         udp: Udp,
-        /// Send datagrams of this size.
-        #[arg(short = 'B', long, value_name = "BYTES", default_value_t = 16_384, help_heading = "Traffic")]
-        buffer_size: usize,
-        /// Use edge-triggered epoll.
-        #[arg(short = 'E', long, help_heading = "Sockets", hide_short_help = true)]
-        edge_trigger: bool,
+        #[command(flatten)]
+        datagrams: Datagrams,
     },
     /// Exchange request and response datagrams.
     #[command(after_help = UDP_RR_EXAMPLES)]
@@ -116,7 +112,7 @@ struct Common {
     /// Act as the client.
     #[arg(short = 'c', long, help_heading = "Run")]
     client: bool,
-    /// Connect to this server; as a server, listen on this address.
+    /// Connect to this server (default: this machine); as a server, listen on this address.
     #[arg(short = 'H', long, help_heading = "Sockets")]
     host: Option<String>,
     /// Bind the client to this local address.
@@ -221,6 +217,17 @@ struct OneWay {
 }
 
 #[derive(Debug, Args)]
+struct Datagrams {
+    /// Send datagrams of this size.
+    #[arg(short = 'B', long, alias = "buffer_size", value_name = "BYTES", default_value_t = 16_384)]
+    #[arg(help_heading = "Traffic")]
+    buffer_size: usize,
+    /// Use edge-triggered epoll.
+    #[arg(short = 'E', long, alias = "edge_trigger", help_heading = "Sockets", hide_short_help = true)]
+    edge_trigger: bool,
+}
+
+#[derive(Debug, Args)]
 struct Exchange {
     /// Send requests of this size.
     #[arg(short = 'Q', long, value_name = "BYTES", default_value_t = 1, help_heading = "Traffic")]
@@ -251,9 +258,10 @@ impl Common {
                 self.interval
             )));
         }
+        let loopback = if self.ipv6 { "::1" } else { "127.0.0.1" };
         Ok(Options {
             client: self.client,
-            host: self.host.clone(),
+            host: self.host.clone().or_else(|| self.client.then(|| loopback.to_owned())),
             local_host: self.local_host.clone(),
             control_port: self.control_port,
             port: self.port,
@@ -319,11 +327,11 @@ impl Choice {
                 exchange.set(&mut options);
                 Ok((common, options))
             }
-            Choice::UdpStream { common, udp, buffer_size, edge_trigger } => {
+            Choice::UdpStream { common, udp, datagrams } => {
                 let mut options = common.options(Workload::UdpStream)?;
                 options.reuseport = udp.reuseport;
-                options.buffer_size = *buffer_size;
-                options.edge_trigger = *edge_trigger;
+                options.buffer_size = datagrams.buffer_size;
+                options.edge_trigger = datagrams.edge_trigger;
                 Ok((common, options))
             }
             Choice::UdpRr { common, udp, exchange } => {

@@ -2,9 +2,13 @@
 --- networks. The control connection is that of the native engine, so that one side can use either
 --- engine.
 ---
+--- Flows start and finish at different times, so adding up their individual rates can exceed the
+--- link's capacity. A rate is therefore the total of all flows, divided by one common period.
+---
 --- The module `splay.traffic` loads this one.
 local socket = require "socket.core"
 local events = require "splay.events"
+local now = require("splay.misc_core").now
 
 local M = {}
 
@@ -26,36 +30,34 @@ end
 --- Counters of one side.
 local function counter(settings)
   return { settings = settings, received = 0, sent = 0, transactions = 0, timeouts = 0,
-    latencies = {}, flows = {} }
+    latencies = {}, in_period = { bytes = 0, transactions = 0 } }
 end
 
-local function counted(count, flow, bytes, transactions)
-  local now = socket.gettime()
+--- Extends the measured period to the present, starting it if necessary.
+local function extend_period(count)
+  count.last = now()
+  count.first = count.first or count.last
+end
+
+--- Adds traffic to the period. Without a connection, the first datagram only starts the period,
+--- because n datagrams span n - 1 intervals.
+local function measure(count, bytes, transactions)
+  local total = count.in_period
+  if count.first then
+    total.bytes, total.transactions = total.bytes + bytes, total.transactions + transactions
+  end
+  extend_period(count)
+end
+
+local function counted(count, bytes, transactions)
   count.received = count.received + bytes
   count.transactions = count.transactions + transactions
-  -- The first piece starts the clock. Its bytes arrived before and do not count.
-  if not flow.first then
-    flow.first, flow.base = now, { bytes, transactions }
-    flow.bytes, flow.transactions = 0, 0
-  else
-    flow.bytes, flow.transactions = flow.bytes + bytes, flow.transactions + transactions
-  end
-  flow.last = now
-end
-
-local function new_flow(count)
-  local flow = {}
-  count.flows[#count.flows + 1] = flow
-  return flow
+  measure(count, bytes, transactions)
 end
 
 local function rate(count, field)
-  local sum = 0
-  for _, flow in ipairs(count.flows) do
-    local time = flow.first and flow.last - flow.first or 0
-    if time > 0 then sum = sum + flow[field] / time end
-  end
-  return sum
+  if count.first == count.last then return 0 end
+  return count.in_period[field] / (count.last - count.first)
 end
 
 --- Returns the results under the names of the native engine.
@@ -91,40 +93,36 @@ end
 -- A server's flows -----------------------------------------------------------------------------
 
 local function serve_stream(count, connection)
-  local flow = new_flow(count)
   local size = count.settings.buffer_size or 16384
-  while true do
-    local data, err, rest = connection:receive(size)
-    data = data or rest
-    if data and #data > 0 then counted(count, flow, #data, 0) end
-    if err then break end
+  -- Waits for a single byte, because a slow flow may not fill a buffer before the test is over.
+  while connection:receive(1) do
+    connection:settimeout(0)
+    local data, _, partial = connection:receive(size - 1)
+    connection:settimeout(nil)
+    counted(count, 1 + #(data or partial or ""), 0)
   end
-  connection:close()
 end
 
-local function serve_requests(count, connection, flow)
+local function serve_requests(count, connection)
   local settings = count.settings
   local response = ("\0"):rep(settings.response_size or 1)
   connection:setoption("tcp-nodelay", true)
-  flow = flow or new_flow(count)
   while true do
     local data = connection:receive(settings.request_size or 1)
     if not data then break end
-    counted(count, flow, #data, 1)
+    counted(count, #data, 1)
     if not connection:send(response) then break end
     count.sent = count.sent + #response
   end
-  connection:close()
 end
 
 local function serve_datagrams(count, from)
   local response = ("\0"):rep(count.settings.response_size or 1)
   local answers = count.settings.workload == "udp_rr"
-  local flow = new_flow(count)
   while true do
     local data, ip, port = from:receivefrom()
     if not data then return end
-    counted(count, flow, #data, 1)
+    counted(count, #data, 1)
     if answers and from:sendto(response, ip, port) then count.sent = count.sent + #response end
   end
 end
@@ -169,9 +167,16 @@ end
 
 --- Runs the server of one test.
 function M.serve(settings)
-  local count, threads, sockets = counter(settings), {}, {}
+  local count, threads, sockets, connections = counter(settings), {}, {}, {}
   local workload = settings.workload
   local port = settings.port or 12867
+  -- A connection counts towards the period for as long as it's open, even if it has stalled.
+  local function close(index)
+    if not connections[index] then return end
+    extend_period(count)
+    connections[index]:close()
+    connections[index] = false
+  end
   local ok, err = pcall(function()
     sockets[1] = bind(settings, settings.control_port or 12866)
     if workload:find("^udp") then
@@ -182,16 +187,20 @@ function M.serve(settings)
       return
     end
     sockets[2] = bind(settings, port)
-    local shared = workload == "tcp_crr" and new_flow(count) or nil
+    local serve = workload == "tcp_stream" and serve_stream or serve_requests
     threads[1] = events.thread(function()
       accept(sockets[2], threads, function(connection)
-        if workload == "tcp_stream" then return serve_stream(count, connection) end
-        serve_requests(count, connection, shared)
+        local index = #connections + 1
+        connections[index] = connection
+        extend_period(count)
+        serve(count, connection)
+        close(index)
       end)
     end)
   end)
   local done = ok and control(settings, sockets[1])
   for _, thread in ipairs(threads) do events.kill(thread) end
+  for index = 1, #connections do close(index) end
   for _, one in ipairs(sockets) do one:close() end
   if not ok then return nil, (tostring(err):gsub("^.-:%d+: ", "")) end
   if not done then return nil, "control connection with 1 client(s): not there in time" end
@@ -215,7 +224,7 @@ end
 
 --- Tells whether a flow continues: its time is not over, and the program has not stopped it.
 local function goes_on(settings, ends)
-  return socket.gettime() < ends and not (settings.control and settings.control.stopped)
+  return now() < ends and not (settings.control and settings.control.stopped)
 end
 
 local function pause(settings, bytes, default)
@@ -244,18 +253,17 @@ end
 --- Runs transactions one after the other. `once` runs one and returns the bytes received, or nil
 --- and a reason.
 local function transactions(count, ends, once)
-  local flow = new_flow(count)
-  flow.first, flow.last, flow.bytes, flow.transactions = socket.gettime(), nil, 0, 0
-  flow.last = flow.first
+  extend_period(count)
   while goes_on(count.settings, ends) do
-    local began = socket.gettime()
+    local began = now()
     local bytes, err = once()
     if not bytes then return err end
     if bytes > 0 then
-      counted(count, flow, bytes, 1)
-      count.latencies[#count.latencies + 1] = flow.last - began
+      counted(count, bytes, 1)
+      count.latencies[#count.latencies + 1] = count.last - began
     end
   end
+  extend_period(count)
 end
 
 local function exchange(count, settings, connection)
@@ -297,16 +305,17 @@ local function udp(settings)
   return to
 end
 
-function flows.udp_stream(count, settings, ends)
+function flows.udp_stream(count, settings, ends, number)
   local to, err = udp(settings)
   if not to then return err end
-  local data, flow = ("\0"):rep(settings.buffer_size or 1400), new_flow(count)
+  local data = ("\0"):rep(settings.buffer_size or 1400)
+  -- Flows take turns. Bursts would inflate the rate between the first datagram and the last.
+  pause(settings, #data * (number - 1) / (settings.flows or 1), DATAGRAM_RATE)
   while goes_on(settings, ends) do
     if to:send(data) then
       count.sent = count.sent + #data
       -- The result of this side is the amount sent.
-      counted(count, flow, #data, 0)
-      count.received = count.received - #data
+      measure(count, #data, 0)
     end
     pause(settings, #data, DATAGRAM_RATE)
   end
@@ -336,7 +345,7 @@ local function control_connection(settings)
   local port = settings.control_port or 12866
   local peer = ("control connection with %s:%d: "):format(settings.host, port)
   local patience = settings.patience or 30
-  local give_up = socket.gettime() + (patience > 0 and patience or 30)
+  local give_up = now() + (patience > 0 and patience or 30)
   while true do
     local connection = assert(socket.tcp())
     connection:settimeout(10)
@@ -349,7 +358,7 @@ local function control_connection(settings)
       return nil, peer .. (magic and "magic mismatch" or "the server hung up")
     end
     connection:close()
-    if socket.gettime() >= give_up then return nil, peer .. err end
+    if now() >= give_up then return nil, peer .. err end
     events.sleep(0.1)
   end
 end
@@ -362,10 +371,10 @@ function M.run(settings)
   if not connection then return nil, err end
   local count, threads, failed = counter(settings), {}, nil
   local running, over = settings.flows or 1, {}
-  local ends = socket.gettime() + (settings.length or 1)
+  local ends = now() + (settings.length or 1)
   for n = 1, running do
     threads[n] = events.thread(function()
-      local reason = flow(count, settings, ends)
+      local reason = flow(count, settings, ends, n)
       failed, running = failed or reason, running - 1
       if running == 0 then events.fire(over) end
     end)

@@ -1,4 +1,7 @@
-//! Rates, evenness and percentiles, computed from samples and latencies.
+//! Rates, evenness and percentiles, computed from totals, samples and latencies.
+//!
+//! Flows start and finish at different times, so adding up their individual rates can exceed the link's
+//! capacity. Every rate is therefore a total divided by one [`Period`] that all flows and threads share.
 
 use std::time::Duration;
 
@@ -72,41 +75,62 @@ impl Latencies {
     }
 }
 
-/// The beginning of a flow, from which a flow with a single sample is measured.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct FlowStart {
+/// The time during which flows were active, in nanoseconds of the monotonic clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Period {
+    pub(crate) start: u64,
+    pub(crate) end: u64,
+}
+
+/// The totals of one thread's flows.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Totals {
     pub(crate) thread: usize,
-    pub(crate) flow: usize,
-    pub(crate) time: Duration,
+    pub(crate) bytes: u64,
+    pub(crate) transactions: u64,
+    period: Option<Period>,
 }
 
-/// Rate of a flow per second, from its first to its last sample. With a single sample it counts from the
-/// flow's beginning.
-fn rate(samples: &[&Sample], beginning: Duration, count: fn(&Sample) -> u64) -> f64 {
-    let (amount, time) = match samples {
-        [] => return 0.0,
-        [only] => (count(only), only.time.saturating_sub(beginning)),
-        [first, .., last] => (count(last) - count(first), last.time.saturating_sub(first.time)),
-    };
-    if time.is_zero() { 0.0 } else { amount as f64 / time.as_secs_f64() }
-}
-
-/// Returns the sum of the flows' rates per thread.
-pub(crate) fn rates(
-    threads: usize,
-    samples: &[Sample],
-    flow_starts: &[FlowStart],
-    count: fn(&Sample) -> u64,
-) -> Vec<f64> {
-    let mut sums = vec![0.0; threads];
-    let mut ordered: Vec<&Sample> = samples.iter().collect();
-    ordered.sort_by_key(|sample| (sample.thread, sample.flow, sample.time));
-    for flow in ordered.chunk_by(|a, b| (a.thread, a.flow) == (b.thread, b.flow)) {
-        let (thread, number) = (flow[0].thread, flow[0].flow);
-        let began = flow_starts.iter().find(|began| (began.thread, began.flow) == (thread, number));
-        sums[thread] += rate(flow, began.map_or(flow[0].time, |began| began.time), count);
+impl Totals {
+    pub(crate) fn new(thread: usize) -> Totals {
+        Totals { thread, ..Totals::default() }
     }
-    sums
+
+    /// Extends the period to `now`, starting it if necessary.
+    #[inline]
+    pub(crate) fn extend_period(&mut self, now: u64) {
+        self.period.get_or_insert(Period { start: now, end: now }).end = now;
+    }
+
+    /// Adds traffic. A UDP server's first datagram only starts the period, because it crossed the link
+    /// before then.
+    #[inline]
+    pub(crate) fn add(&mut self, bytes: u64, transactions: u64, now: u64) {
+        if self.period.is_some() {
+            self.bytes += bytes;
+            self.transactions += transactions;
+        }
+        self.extend_period(now);
+    }
+}
+
+/// Returns the period that covers every thread's flows, or `None` if there were no flows.
+pub(crate) fn common_period(threads: &[Totals]) -> Option<Period> {
+    let periods = threads.iter().filter_map(|totals| totals.period);
+    periods.reduce(|a, b| Period { start: a.start.min(b.start), end: a.end.max(b.end) })
+}
+
+/// Returns each thread's rate per second over the common period.
+pub(crate) fn rates(threads: &[Totals], count: fn(&Totals) -> u64) -> Vec<f64> {
+    let mut rates = vec![0.0; threads.len()];
+    if let Some(Period { start, end }) = common_period(threads)
+        && end > start
+    {
+        for totals in threads {
+            rates[totals.thread] = count(totals) as f64 / Duration::from_nanos(end - start).as_secs_f64();
+        }
+    }
+    rates
 }
 
 /// Correlation of the growing total of all flows with time; 1: a straight line.
@@ -143,28 +167,16 @@ pub fn correlation(points: &[(f64, f64)]) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::traffic::engine::samples::Usage;
-
-    fn sample(flow: usize, milliseconds: u64, bytes_read: u64) -> Sample {
-        Sample {
-            time: Duration::from_millis(milliseconds),
-            thread: flow / 2,
-            flow,
-            bytes_read,
-            transactions: 0,
-            latency: None,
-            usage: Usage::default(),
-        }
-    }
 
     #[test]
-    #[ignore = "full tier: slow"]
-    fn rates_are_between_first_and_last_sample() {
-        let samples = [sample(0, 1000, 500), sample(1, 1000, 50), sample(0, 3000, 2500), sample(2, 2000, 30)];
-        let began = |flow: usize| FlowStart { thread: flow / 2, flow, time: Duration::from_millis(500) };
-        let sums = rates(2, &samples, &[began(0), began(1), began(2)], |sample| sample.bytes_read);
-        // Flow 0: 2000 bytes in 2 s. Flows 1 and 2 have one sample, 0.5 and 1.5 s after they began.
-        assert_eq!(sums, [1000.0 + 100.0, 20.0]);
+    fn threads_that_take_turns_share_one_period() {
+        const SECOND: u64 = 1_000_000_000;
+        let [mut early, mut late, idle] = [0, 1, 2].map(Totals::new);
+        early.extend_period(10 * SECOND);
+        early.add(1000, 0, 11 * SECOND);
+        late.extend_period(11 * SECOND);
+        late.add(3000, 0, 14 * SECOND);
+        assert_eq!(rates(&[late, idle, early], |totals| totals.bytes), [250.0, 750.0, 0.0]);
     }
 
     #[test]

@@ -43,10 +43,10 @@ struct Control([u8; CONTROL_BYTES]);
 /// its flows.
 pub struct Message {
     buffer: Box<[u8]>,
-    /// The message belongs to a stream, which has no addresses.
-    pub(crate) is_of_stream: bool,
     /// Bytes of the buffer in use: `iov_len`.
     pub length: usize,
+    /// The length that the worker asked for, which a hook can't exceed.
+    pub(crate) max_length: usize,
     control: Box<Control>,
     /// `msg_controllen`: the room before a call, the used bytes after it.
     pub control_length: usize,
@@ -57,12 +57,12 @@ pub struct Message {
 }
 
 impl Message {
-    /// Makes a message with a buffer of this size, for streams or for datagrams.
-    pub fn new(bytes: usize, is_of_stream: bool) -> Message {
+    /// Makes a message with a buffer of this size.
+    pub fn new(bytes: usize) -> Message {
         Message {
-            is_of_stream,
             buffer: vec![0; bytes].into_boxed_slice(),
             length: bytes,
+            max_length: bytes,
             control: Box::new(Control([0; CONTROL_BYTES])),
             control_length: 0,
             name: None,
@@ -83,7 +83,10 @@ impl Message {
     /// Prepares a receiving call: this many bytes, room for control messages, no address.
     pub(crate) fn for_receiving(&mut self, length: usize) {
         self.length = length.min(self.buffer.len());
+        self.max_length = self.length;
         self.control_length = CONTROL_BYTES;
+        // Hides the previous packet's control messages.
+        self.control.0[..size_of::<libc::cmsghdr>()].fill(0);
         self.name = None;
         self.flags = 0;
     }
@@ -91,6 +94,7 @@ impl Message {
     /// Prepares a sending call: this many bytes, to `name` if the socket has no peer.
     pub(crate) fn for_sending(&mut self, length: usize, name: Option<SocketAddr>) {
         self.length = length.min(self.buffer.len());
+        self.max_length = self.length;
         self.control_length = 0;
         self.name = name;
         self.flags = 0;

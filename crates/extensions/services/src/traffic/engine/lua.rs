@@ -23,7 +23,7 @@ pub use state::LuaAccess;
 /// Lua is out of memory.
 pub fn push_names(stack: Stack, globals: i32) -> Result<(), String> {
     // Of four values the third stays.
-    state::load(stack, globals)?;
+    state::load(stack, globals, LuaAccess::Confined)?;
     stack.pop(1);
     stack.insert(-3);
     stack.pop(2);

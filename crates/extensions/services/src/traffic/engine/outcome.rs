@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::traffic::engine::figures::{self, FlowStart, Latencies, Latency};
+use crate::traffic::engine::figures::{self, Latencies, Latency, Totals};
 use crate::traffic::engine::options::{Options, Workload};
 use crate::traffic::engine::samples::{Sample, Usage, seconds};
 
@@ -11,7 +11,7 @@ use crate::traffic::engine::samples::{Sample, Usage, seconds};
 pub struct Outcome {
     /// Control connections without the secret.
     pub invalid_secret_count: u64,
-    /// FlowStart of the flows by the monotonic clock.
+    /// Start of the first flow, on the monotonic clock.
     pub time_start: Duration,
     /// End of the last flow.
     pub time_end: Duration,
@@ -38,7 +38,7 @@ pub enum Figures {
     Transactions {
         /// Number of transactions.
         num_transactions: u64,
-        /// Transactions per second between the first and the last sample.
+        /// Transactions per second between `time_start` and `time_end`.
         throughput: f64,
         /// 1: the transactions were evenly distributed.
         correlation_coefficient: f64,
@@ -57,7 +57,7 @@ pub enum Figures {
 /// The results of a worker.
 pub(crate) struct WorkerResults {
     pub(crate) samples: Vec<Sample>,
-    pub(crate) flow_starts: Vec<FlowStart>,
+    pub(crate) totals: Vec<Totals>,
     pub(crate) latencies: Latencies,
     pub(crate) transactions: u64,
     pub(crate) sent_bytes: u64,
@@ -68,8 +68,7 @@ pub(crate) struct WorkerResults {
 impl WorkerResults {
     pub(crate) fn figures(&self, options: &Options) -> Figures {
         if !options.workload.is_stream() {
-            let rates =
-                figures::rates(options.num_threads, &self.samples, &self.flow_starts, |s| s.transactions);
+            let rates = figures::rates(&self.totals, |totals| totals.transactions);
             return Figures::Transactions {
                 num_transactions: self.transactions,
                 throughput: rates.iter().sum(),
@@ -78,8 +77,7 @@ impl WorkerResults {
             };
         }
         let counts = options.workload == Workload::UdpStream || options.directions().0;
-        let rates =
-            || figures::rates(options.num_threads, &self.samples, &self.flow_starts, |s| s.bytes_read);
+        let rates = || figures::rates(&self.totals, |totals| totals.bytes);
         Figures::Stream {
             throughput_mbps: counts.then(|| rates().iter().map(|rate| rate * 8.0 / 1e6).collect()),
             correlation_coefficient: figures::evenness(&self.samples, |s| s.bytes_read),

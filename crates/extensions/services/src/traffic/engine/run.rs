@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::traffic::engine::control::{self, WaitResult};
 use crate::traffic::engine::error::Error;
-use crate::traffic::engine::figures::Latencies;
+use crate::traffic::engine::figures::{Latencies, common_period};
 use crate::traffic::engine::hooks::HookFactory;
 use crate::traffic::engine::options::Options;
 use crate::traffic::engine::outcome::{Outcome, WorkerResults};
@@ -242,10 +242,11 @@ pub fn run(options: &Options, hooks: &dyn HookFactory, stop: &Stop) -> Result<Ou
         return Err(error);
     }
     let results = merge_results(workers.results);
+    let period = common_period(&results.totals);
     let outcome = Outcome {
         invalid_secret_count: server.map_or(0, |server| server.invalid),
-        time_start,
-        time_end: results.samples.last().map_or_else(worker::now, |sample| sample.time),
+        time_start: period.map_or(time_start, |period| Duration::from_nanos(period.start)),
+        time_end: period.map_or_else(worker::now, |period| Duration::from_nanos(period.end)),
         usage_start,
         usage_end,
         figures: results.figures(options),
@@ -266,7 +267,7 @@ pub fn run(options: &Options, hooks: &dyn HookFactory, stop: &Stop) -> Result<Ou
 fn merge_results(workers: Vec<WorkerResults>) -> WorkerResults {
     let mut all = WorkerResults {
         samples: Vec::new(),
-        flow_starts: Vec::new(),
+        totals: Vec::new(),
         latencies: Latencies::new(),
         transactions: 0,
         sent_bytes: 0,
@@ -275,7 +276,7 @@ fn merge_results(workers: Vec<WorkerResults>) -> WorkerResults {
     };
     for one in workers {
         all.samples.extend(one.samples);
-        all.flow_starts.extend(one.flow_starts);
+        all.totals.extend(one.totals);
         all.latencies.add(&one.latencies);
         all.transactions += one.transactions;
         all.sent_bytes += one.sent_bytes;

@@ -26,6 +26,7 @@ use rustix::time::{ClockId, clock_gettime};
 use slab::Slab;
 
 use crate::traffic::engine::error::Error;
+use crate::traffic::engine::figures::{Latencies, Totals};
 use crate::traffic::engine::hooks::{AddrInfo, Hook, Hooks, Message};
 use crate::traffic::engine::options::{Options, Workload};
 use crate::traffic::engine::outcome::WorkerResults;
@@ -34,6 +35,12 @@ use socket2::Socket;
 
 /// Reads or writes of one flow in a row, before the others get their turn.
 const MAX_BATCH: usize = 16;
+
+/// Returns how many reads or writes may follow one epoll event. Hooks rely on the socket being ready, which
+/// is only certain for the first call.
+fn batch_size(has_hook: bool) -> usize {
+    if has_hook { 1 } else { MAX_BATCH }
+}
 
 /// Epoll's data for the signal to stop.
 const STOP_EVENT: u64 = u64::MAX;
@@ -62,6 +69,13 @@ enum SocketRole {
     DatagramServer,
 }
 
+impl SocketRole {
+    /// A connection counts towards the measured period for as long as it's open, even if it has stalled.
+    fn is_connection(&self) -> bool {
+        matches!(self, SocketRole::Stream | SocketRole::Exchange(_))
+    }
+}
+
 struct Flow {
     socket: Socket,
     /// Argument of hooks. Connections of a server have none; hooks get their listener's.
@@ -87,6 +101,7 @@ struct Worker<'a> {
     epoll: OwnedFd,
     flows: Slab<Flow>,
     counters: Vec<Counter>,
+    totals: Totals,
     hooks: Option<Box<dyn Hooks + 'a>>,
     has_sendmsg: bool,
     has_recvmsg: bool,
@@ -118,14 +133,15 @@ pub(crate) fn run(context: &TestContext<'_>, index: usize, ready: &dyn Fn()) -> 
         epoll,
         flows: Slab::new(),
         counters: Vec::new(),
+        totals: Totals::new(index),
         has_sendmsg: has(Hook::Sendmsg),
         has_recvmsg: has(Hook::Recvmsg),
         hooks,
-        message: Message::new(bytes, !options.workload.is_udp()),
+        message: Message::new(bytes),
         results: WorkerResults {
             samples: Vec::new(),
-            flow_starts: Vec::new(),
-            latencies: crate::traffic::engine::figures::Latencies::new(),
+            totals: Vec::new(),
+            latencies: Latencies::new(),
             transactions: 0,
             sent_bytes: 0,
             received_bytes: 0,
@@ -202,7 +218,10 @@ impl Worker<'_> {
             SocketRole::Stream => self.stream(slot, flags),
             SocketRole::Exchange(_) => self.exchange(slot, flags),
             SocketRole::Datagrams => self.datagrams(slot, flags),
-            SocketRole::DatagramServer => self.answer_datagrams(slot),
+            SocketRole::DatagramServer if flags.contains(epoll::EventFlags::IN) => {
+                self.answer_datagrams(slot)
+            }
+            SocketRole::DatagramServer => Ok(()),
         }
     }
 
@@ -340,6 +359,7 @@ impl Worker<'_> {
 
     #[inline]
     fn count_at(&mut self, slot: usize, bytes: usize, transactions: u64, time: u64) {
+        self.totals.add(bytes as u64, transactions, time);
         let index = self.flows[slot].counter;
         let counter = &mut self.counters[index];
         counter.count(bytes as u64, transactions, time);

@@ -132,7 +132,16 @@ impl WorkerHooks<'_> {
             LuaType::Nil if stack.kind(-1) == LuaType::Number => {
                 Answer::Errno(stack.number(-1).unwrap_or_default() as i32)
             }
-            _ => Answer::Nothing,
+            LuaType::Nil | LuaType::Boolean | LuaType::String | LuaType::Table => Answer::Nothing,
+            // A C function called through `ffi` returns its `ssize_t` as C data.
+            _ => {
+                stack.global(c"tonumber");
+                stack.push_value(-3);
+                stack.protected_call(1, 1, 0);
+                let number = stack.number(-1);
+                stack.pop(1);
+                number.map_or(Answer::Nothing, Answer::Number)
+            }
         };
         stack.pop(2);
         answer

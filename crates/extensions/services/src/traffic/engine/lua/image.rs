@@ -301,6 +301,7 @@ impl Capture<'_> {
             }
             LuaType::Function => Err("a native function cannot be copied".to_owned()),
             LuaType::Thread => Err("a coroutine cannot be copied".to_owned()),
+            LuaType::None => Err("C data cannot be copied; create it inside the hook".to_owned()),
             _ => Err("userdata cannot be copied".to_owned()),
         }
     }

@@ -1,8 +1,5 @@
 //! The functions behind `S`. Each works on the socket and the message of the hook that runs in this thread.
 //! Outside a hook, and for other descriptors, they return that the call is not permitted.
-//!
-//! In a TCP workload, `recvmsg` is the cheaper `recv(2)` until a hook sets an option, because there are no
-//! control messages without one.
 
 use std::cell::Cell;
 use std::ffi::{CStr, c_int};
@@ -13,7 +10,7 @@ use std::ptr;
 
 use splay_runtime::vm::{LuaType, NativeError, NativeFunction, NativeResult, Return, Stack, upvalue};
 
-use crate::traffic::engine::hooks::Message;
+use crate::traffic::engine::hooks::{CONTROL_BYTES, Message};
 use crate::traffic::engine::net::RawAddress;
 
 /// Makes a native function of a Rust function with a stack. The states of hooks have no instance.
@@ -42,8 +39,6 @@ const NO_CONTEXT: HookContext = HookContext { fd: -1, message: ptr::null_mut() }
 
 thread_local! {
     static HOOK_CONTEXT: Cell<HookContext> = const { Cell::new(NO_CONTEXT) };
-    /// A hook of this thread has set a socket option, which may cause control messages.
-    static OPTIONS_SET: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Runs `hook` with access to its socket and message.
@@ -120,11 +115,7 @@ fn transfer(stack: Stack, send: bool) -> NativeResult {
     let flags = if stack.is_nil(3) { 0 } else { whole(stack, 3)? as i32 };
     let result = match (own(stack, 1)?, message(stack)) {
         (Some(fd), Some(message)) if send => message.send(fd, flags).map_err(|error| errno(&error)),
-        (Some(fd), Some(message)) => {
-            let plain = message.is_of_stream && flags & libc::MSG_ERRQUEUE == 0 && !OPTIONS_SET.get();
-            let received = if plain { message.receive_bytes(fd, flags) } else { message.receive(fd, flags) };
-            received.map_err(|error| errno(&error))
-        }
+        (Some(fd), Some(message)) => message.receive(fd, flags).map_err(|error| errno(&error)),
         _ => Err(libc::EPERM),
     };
     match result {
@@ -175,6 +166,47 @@ fn show_message(stack: Stack) -> NativeResult {
     Ok(Return::Values(5))
 }
 
+/// `native.set_field(name, value) -> reason`: assigns a field of the message, or returns why it can't.
+fn set_field(stack: Stack) -> NativeResult {
+    let length = |most: usize| match stack.number(2) {
+        Some(length) if (0.0..=most as f64).contains(&length) => Ok(length as usize),
+        _ => Err(format!("must be a number from 0 to {most}")),
+    };
+    let result = match (&*stack.check_bytes(1)?, message(stack)) {
+        (_, None) => Err("can only be set in a packet hook".to_owned()),
+        (b"iov_len", Some(message)) => length(message.max_length).map(|value| message.length = value),
+        (b"msg_controllen", Some(message)) => {
+            length(CONTROL_BYTES).map(|value| message.control_length = value)
+        }
+        (b"msg_flags", Some(message)) => length(i32::MAX as usize).map(|value| message.flags = value as i32),
+        _ => Err("is read-only in SPLAY".to_owned()),
+    };
+    let Err(reason) = result else { return Ok(Return::Values(0)) };
+    stack.push_str(&reason);
+    Ok(Return::Values(1))
+}
+
+/// `native.buffer_address() -> number`. User-space addresses have at most 52 bits, so the number is exact.
+fn buffer_address(stack: Stack) -> NativeResult {
+    let Some(message) = message(stack) else { return Err("iov_base is only valid in a packet hook".into()) };
+    stack.push_number(message.bytes().as_mut_ptr().expose_provenance() as f64);
+    Ok(Return::Values(1))
+}
+
+/// `native.clock(id) -> seconds, nanoseconds`.
+fn read_clock(stack: Stack) -> NativeResult {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    let id = whole(stack, 1)? as libc::clockid_t;
+    // Negative identifiers are the clocks of other processes and of devices.
+    // SAFETY: the pointer is valid for the duration of the call.
+    if id < 0 || unsafe { libc::clock_gettime(id, &raw mut time) } != 0 {
+        return fail(stack, libc::EINVAL);
+    }
+    stack.push_number(time.tv_sec as f64);
+    stack.push_number(time.tv_nsec as f64);
+    Ok(Return::Values(2))
+}
+
 /// `native.control() -> bytes` of the control messages.
 fn control(stack: Stack) -> NativeResult {
     let Some(message) = message(stack) else { return Ok(Return::Values(0)) };
@@ -208,9 +240,12 @@ fn control_message(stack: Stack) -> NativeResult {
 fn receive(stack: Stack) -> NativeResult {
     let (count, flags) = (whole(stack, 2)?.max(0) as usize, whole(stack, 3)? as i32);
     let (Some(fd), Some(message)) = (own(stack, 1)?, message(stack)) else { return fail(stack, libc::EPERM) };
-    message.length = message.length.min(count);
-    message.control_length = 0;
-    answer(stack, message.receive(fd, flags))
+    // The hook may only be peeking, and go on to pass the message to `recvmsg`.
+    let lengths = (message.length, message.control_length);
+    (message.length, message.control_length) = (message.length.min(count), 0);
+    let received = message.receive(fd, flags);
+    (message.length, message.control_length) = lengths;
+    answer(stack, received)
 }
 
 /// `native.send(fd, count or bytes, flags, address, port) -> count`.
@@ -228,8 +263,11 @@ fn send(stack: Stack) -> NativeResult {
             message.name = Some(SocketAddr::new(address, whole(stack, 5)? as u16));
         }
         if stack.kind(2) == LuaType::Number {
-            message.length = message.length.min(whole(stack, 2)?.max(0) as usize);
-            return answer(stack, message.send(fd, flags));
+            let length = message.length;
+            message.length = length.min(whole(stack, 2)?.max(0) as usize);
+            let sent = message.send(fd, flags);
+            message.length = length;
+            return answer(stack, sent);
         }
         let data = &*stack.check_bytes(2)?;
         let name = message.name.map(socket2::SockAddr::from);
@@ -248,7 +286,6 @@ fn set_option(stack: Stack) -> NativeResult {
     unsafe {
         let (level, option) = (whole(stack, 2)? as i32, whole(stack, 3)? as i32);
         let Some(fd) = own(stack, 1)? else { return fail(stack, libc::EPERM) };
-        OPTIONS_SET.set(true);
         let result = if stack.kind(4) == LuaType::Number {
             let value = whole(stack, 4)? as i32;
             libc::setsockopt(fd, level, option, (&raw const value).cast(), 4)
@@ -384,10 +421,13 @@ fn address_text(stack: Stack) -> NativeResult {
 
 /// Pushes the table of these functions.
 pub(super) fn push(stack: Stack) {
-    let functions: [(&CStr, NativeFunction); 15] = [
+    let functions: [(&CStr, NativeFunction); 18] = [
         (c"recvmsg", entry!(make_recvmsg)),
         (c"sendmsg", entry!(make_sendmsg)),
         (c"message", entry!(show_message)),
+        (c"set_field", entry!(set_field)),
+        (c"buffer_address", entry!(buffer_address)),
+        (c"clock", entry!(read_clock)),
         (c"control", entry!(control)),
         (c"cmsg", entry!(control_message)),
         (c"receive", entry!(receive)),

@@ -1,6 +1,6 @@
 -- Globals of scripts and hooks besides the standard library: `S`, in the manner of ljsyscall, and
 -- its fields under their C names. `native` has the calls, which work on the hook's socket alone.
-local native, constants, G = ...
+local native, constants, G, connect_ffi = ...
 
 local S = { c = { E = {} }, types = { t = {}, pt = {}, s = {}, mt = {} } }
 local t, pt, mt = S.types.t, S.types.pt, S.types.mt
@@ -17,7 +17,18 @@ for name, value in pairs(constants) do
     error_names[value] = name
   end
 end
-S.c.SCM = S.c.SCM or {}
+
+local function missing(name) return name .. " is not available in SPLAY" end
+
+--- Converts ljsyscall's names for constants, such as "monotonic" or "LD,W,ABS", to a number.
+local function constant(group, names)
+  if type(names) ~= "string" or tonumber(names) then return names end
+  local sum = 0
+  for name in names:upper():gmatch("[^,%s]+") do
+    sum = sum + (constants[group .. "_" .. name] or error(missing(group .. "_" .. name), 3))
+  end
+  return sum
+end
 
 -- Errors: values with a text, a number and their names: err.errno, err.EAGAIN, err.AGAIN.
 mt.error = {
@@ -25,7 +36,7 @@ mt.error = {
   __index = function(err, name)
     if name == "sym" then return error_names[err.errno] end
     if type(name) ~= "string" then return nil end
-    local number = constants[name] or S.c.E[name:upper()]
+    local number = constants[name] or rawget(S.c.E, name:upper())
     return number ~= nil and number == err.errno or nil
   end,
   __eq = function(a, b) return a.errno == b.errno end,
@@ -55,6 +66,9 @@ local function reader(kind, size)
   }
   pt[kind] = function(data)
     local bytes = type(data) == "table" and rawget(data, "bytes") or data
+    if type(bytes) ~= "string" then
+      error(kind .. "_ptr only reads control messages and strings; use ffi.cast for buffers", 2)
+    end
     return setmetatable({ bytes = bytes }, mt[kind .. "_ptr"])
   end
   t[kind .. "_ptr"] = pt[kind]
@@ -68,6 +82,9 @@ reader("int", 4)
 reader("uint", 4)
 reader("char", 1)
 mt.data = {
+  __index = function(data, index)
+    if type(index) == "number" then return native.number(data.bytes, index, "uint8") end
+  end,
   __tostring = function(data) return data.bytes end,
   __len = function(data) return #data.bytes end,
 }
@@ -122,6 +139,7 @@ function pt.scm_timestamping(data)
   end
   return { ts = ts }
 end
+t.scm_timestamping = pt.scm_timestamping
 
 local extended = {
   { "ee_errno", "uint32", 0 }, { "ee_origin", "uint8", 4 }, { "ee_type", "uint8", 5 },
@@ -141,11 +159,21 @@ mt.sock_filter = {
       .. native.pack("uint8", filter.jf) .. native.pack("uint32", filter.k)
   end,
 }
+
+--- Tells ljsyscall's argument order (code, k, jt, jf) from the structure's (code, jt, jf, k). Only
+--- a jump has a `jt`, and it fits in a byte.
+local function k_comes_second(code, second, fourth)
+  if type(code) == "string" then return true end
+  if (second or 0) == 0 then return false end
+  return second < 0 or second > 255 or code % 8 ~= constants.BPF_JMP and (fourth or 0) == 0
+end
 function t.sock_filter(code, jt, jf, k)
   if type(code) == "table" then
     local given = code
     code, jt = given.code or given[1], given.jt or given[2]
     jf, k = given.jf or given[3], given.k or given[4]
+  elseif k_comes_second(code, jt, k) then
+    code, k, jt, jf = constant("BPF", code), jt, jf, k
   end
   return setmetatable({ code = code or 0, jt = jt or 0, jf = jf or 0, k = k or 0 }, mt.sock_filter)
 end
@@ -154,12 +182,29 @@ mt.sock_fprog = { __is_program = true, __bytes = function(program)
   for n, filter in ipairs(program) do bytes[n] = mt.sock_filter.__bytes(filter) end
   return table.concat(bytes)
 end }
-function t.sock_fprog(filters)
-  local program = {}
+--- Takes a list of filters or, as in ljsyscall, a length and the result of `sock_filters`.
+function t.sock_fprog(filters, array)
+  if array then filters = { filters, array } end
+  local program, length = {}, filters.len or filters[1]
+  if type(length) == "number" then
+    filters = { unpack(filters.filter or filters[2], 0, length - 1) }
+  end
   for n, filter in ipairs(filters) do program[n] = t.sock_filter(filter) end
   return setmetatable(program, mt.sock_fprog)
 end
-t.sock_filters, t.sock_fprog1 = t.sock_fprog, t.sock_fprog
+--- Given a length, returns an array that starts at 0, as in C.
+function t.sock_filters(length, first, ...)
+  if type(length) == "table" then return t.sock_fprog(length) end
+  local array, filters = {}, first and not first.code and first or { first, ... }
+  for n = 1, length do array[n - 1] = t.sock_filter(filters[n]) end
+  return array
+end
+function t.sock_fprog1(list)
+  local first = list[1]
+  local is_program = first and (getmetatable(first) == mt.sock_fprog
+    or type(first.filter or first[2]) == "table")
+  return t.sock_fprog(is_program and first or list)
+end
 
 -- Addresses --------------------------------------------------------------------------------------
 
@@ -254,14 +299,22 @@ end
 
 -- Messages ---------------------------------------------------------------------------------------
 
--- The buffer of the message that a hook was called with. It is not seen from Lua, only passed on.
+-- The buffer of the message that a hook was called with. Only `ffi` can see its contents.
 local buffer = setmetatable({}, { __tostring = function() return "buffer" end })
 
+mt.cmsghdr = { __index = {
+  len = function(cmsg) return cmsg.cmsg_len end,
+  data = function(cmsg) return cmsg.cmsg_data end,
+  datalen = function(cmsg) return #cmsg.cmsg_data.bytes end,
+} }
+
+--- ljsyscall returns a position and a control message. Here the message serves as both.
 local function cmsg_at(at)
   local length, level, kind, data = native.cmsg(at)
   if not length then return nil end
-  return { cmsg_len = length, cmsg_level = level, cmsg_type = kind, at = at,
-    cmsg_data = setmetatable({ bytes = data }, mt.data) }
+  local cmsg = setmetatable({ cmsg_len = length, cmsg_level = level, cmsg_type = kind, at = at,
+    cmsg_data = setmetatable({ bytes = data }, mt.data) }, mt.cmsghdr)
+  return cmsg, cmsg
 end
 
 local methods = {}
@@ -277,13 +330,26 @@ function methods.cmsgs(msg)
   end
 end
 
+-- The first words of the structures' field names, including ljsyscall's shorthands.
+local FIELD_PREFIXES = { msg = true, iov = true, name = true, control = true, ["0"] = true }
+
+local function set_field(structure, name, value)
+  local is_field = FIELD_PREFIXES[tostring(name):match("^[^_]*")]
+  if not is_field then return rawset(structure, name, value) end
+  if rawequal(structure[name], value) then return end
+  local reason = native.set_field(tostring(name), tonumber(value))
+  if reason then error(("field '%s' %s"):format(name, reason), 2) end
+end
+
 local iov = setmetatable({}, {
+  __newindex = set_field,
   __index = function(_, name)
     if name == "iov_base" then return buffer end
     if name == "iov_len" then return (native.message()) end
   end,
 })
 local msg_iov = setmetatable({}, {
+  __newindex = set_field,
   __index = function(_, index)
     if index == 0 then return iov end
     return iov[index]
@@ -291,6 +357,7 @@ local msg_iov = setmetatable({}, {
 })
 -- The message of the hook that runs; there is one for all of them.
 mt.msghdr = {
+  __newindex = set_field,
   __index = function(_, name)
     if name == "msg_iov" then return msg_iov end
     if name == "msg_iovlen" then return 1 end
@@ -349,7 +416,8 @@ local function bytes_of(value)
 end
 function S.setsockopt(fd, level, option, value, length)
   local bytes, is_program = bytes_of(value)
-  if type(bytes) == "string" and length then bytes = bytes:sub(1, length) end
+  level, option = constant("SOL", level), constant("SO", option)
+  if type(bytes) == "string" and length and not is_program then bytes = bytes:sub(1, length) end
   return checked(native.setsockopt(fd, level, option, bytes, is_program))
 end
 
@@ -397,6 +465,7 @@ local structures = {
 }
 --- An option's value: a number, or a structure where the option is one. With a length: its bytes.
 function S.getsockopt(fd, level, option, length)
+  level, option = constant("SOL", level), constant("SO", option)
   local structure = structures[level] and structures[level][option]
   local bytes, errno = native.getsockopt(fd, level, option,
     type(length) == "number" and length or structure and structure[1] or 4)
@@ -415,6 +484,25 @@ local function named(peer)
 end
 S.getsockname, S.getpeername = named(false), named(true)
 
+function S.clock_gettime(clock, time)
+  -- An application's own state may be simulated, so it mustn't see the machine's clocks.
+  if G ~= _G then return nil, errors[constants.EPERM] end
+  local seconds, nanoseconds = checked(native.clock(constant("CLOCK", clock)))
+  if not seconds then return nil, nanoseconds end
+  time = time or t.timespec()
+  time.tv_sec, time.tv_nsec = seconds, nanoseconds
+  return time
+end
+function S.gettimeofday(time)
+  local now, err = S.clock_gettime(constants.CLOCK_REALTIME)
+  if not now then return nil, err end
+  time = time or t.timeval()
+  time.tv_sec, time.tv_usec = now.tv_sec, math.floor(now.tv_nsec / 1000)
+  return time
+end
+
+if connect_ffi then connect_ffi(S, native, buffer) end
+
 -- Names as in C ----------------------------------------------------------------------------------
 
 for name, value in pairs(constants) do G[name] = value end
@@ -426,6 +514,19 @@ for name, value in pairs(t) do
 end
 for name, value in pairs(pt) do G[name .. "_ptr"] = value end
 G.S = S
+S.t, S.pt = t, pt
+
+-- A missing constant would otherwise be nil, and a comparison with it would silently be false.
+local function reject_missing(path, fields)
+  setmetatable(fields, { __index = function(_, name)
+    error(missing(path .. "." .. tostring(name)), 2)
+  end })
+end
+for name, group in pairs(S.c) do reject_missing("S.c." .. name, group) end
+for name, group in pairs(S.types) do reject_missing("S.types." .. name, group) end
+reject_missing("S.c", S.c)
+reject_missing("S.types", S.types)
+reject_missing("S", S)
 
 if G == _G then
   if not math.type then
@@ -456,6 +557,7 @@ local function walk(from, path, depth)
   end
 end
 walk({ S = S }, "", 4)
+if connect_ffi then walk({ ffi = require "ffi" }, "package.loaded.", 1) end
 walk(G, "", 0)
 for _, library in ipairs { "string", "table", "math", "bit", "os", "io", "coroutine" } do
   local found = rawget(_G, library)

@@ -8,7 +8,7 @@ use super::{constants, native};
 /// The libraries of a state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LuaAccess {
-    /// Lua's library except `ffi` and `debug`: the user started the script.
+    /// Lua's library with `ffi`, but without `debug`: the user started the script.
     Full,
     /// No access to files or the process, and no code from strings.
     Confined,
@@ -46,12 +46,15 @@ pub(super) struct State {
 
 impl State {
     pub(super) fn open(access: LuaAccess) -> Result<State, String> {
-        let libraries = match access {
-            LuaAccess::Full => StdLib::ALL_SAFE,
-            LuaAccess::Confined => StdLib::TABLE | StdLib::STRING | StdLib::MATH | StdLib::BIT,
-        };
         let options = LuaOptions::new().catch_rust_panics(false);
-        let lua = Lua::new_with(libraries, options).map_err(|error| error.to_string())?;
+        let lua = match access {
+            // SAFETY: the script is the user's own program, and is trusted like native code.
+            LuaAccess::Full => unsafe { Lua::unsafe_new_with(StdLib::ALL_SAFE | StdLib::FFI, options) },
+            LuaAccess::Confined => {
+                let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH | StdLib::BIT;
+                Lua::new_with(libraries, options).map_err(|error| error.to_string())?
+            }
+        };
         let mut raw = std::ptr::null_mut();
         // SAFETY: nothing is done with the stack; the main state lives as long as `lua`.
         unsafe { lua.exec_raw::<()>((), |state| raw = state) }.map_err(|error| error.to_string())?;
@@ -67,7 +70,7 @@ impl State {
         }
         let stack = state.stack();
         stack.push_value(GLOBALS);
-        load(stack, stack.top())?;
+        load(stack, stack.top(), access)?;
         stack.pop(1);
         let stored = [stack.store(), stack.store(), stack.store()];
         stack.pop(1);
@@ -93,7 +96,7 @@ impl State {
 ///
 /// # Errors
 /// Lua is out of memory.
-pub(super) fn load(stack: Stack, globals: i32) -> Result<(), String> {
+pub(super) fn load(stack: Stack, globals: i32, access: LuaAccess) -> Result<(), String> {
     stack.reserve(20);
     if !stack.load(include_bytes!("prelude.lua"), c"=syscall") {
         return Err(error_text(stack));
@@ -106,7 +109,12 @@ pub(super) fn load(stack: Stack, globals: i32) -> Result<(), String> {
         stack.raw_set(-3);
     }
     stack.push_value(globals);
-    if stack.protected_call(3, 4, 0) { Ok(()) } else { Err(error_text(stack)) }
+    if access == LuaAccess::Confined {
+        stack.push_nil();
+    } else if !stack.load(include_bytes!("ffi.lua"), c"=ffi") {
+        return Err(error_text(stack));
+    }
+    if stack.protected_call(4, 4, 0) { Ok(()) } else { Err(error_text(stack)) }
 }
 
 /// Pops the error on top and returns its text.

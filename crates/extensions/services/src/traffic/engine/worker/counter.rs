@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::traffic::engine::figures::{FlowStart, Latencies};
+use crate::traffic::engine::figures::Latencies;
 use crate::traffic::engine::options::Options;
 use crate::traffic::engine::outcome::WorkerResults;
 use crate::traffic::engine::samples::{Sample, Usage};
@@ -77,13 +77,11 @@ impl Counter {
         self.next = self.began + (passed / self.interval + 1) * self.interval;
     }
 
-    /// Adds the last sample, if there is something new, and the time of the beginning.
+    /// Adds the last sample, if there is something new.
     pub(super) fn finish(&mut self, thread: usize, options: &Options, results: &mut WorkerResults) {
         if self.began == 0 {
             return;
         }
-        let time = Duration::from_nanos(self.began);
-        results.flow_starts.push(FlowStart { thread, flow: self.number, time });
         results.transactions += self.transactions;
         // A small rest behind the last interval gets no sample.
         let least = self.sampled.map_or(self.began + 1, |sampled| sampled + self.interval / 2);

@@ -2,7 +2,7 @@
 
 use rustix::event::epoll;
 
-use super::{IoResult, MAX_BATCH, Worker};
+use super::{IoResult, Worker, batch_size};
 use crate::traffic::engine::error::Error;
 
 impl Worker<'_> {
@@ -13,7 +13,7 @@ impl Worker<'_> {
         if !flags.intersects(epoll::EventFlags::IN | epoll::EventFlags::OUT) {
             return Ok(());
         }
-        for _ in 0..MAX_BATCH {
+        for _ in 0..batch_size(if reads { self.has_recvmsg } else { self.has_sendmsg }) {
             let done = if reads { self.read(slot, size)? } else { self.write(slot, size, None)? };
             match done {
                 IoResult::Bytes(count) => self.count(slot, count, 0),
@@ -36,7 +36,7 @@ impl Worker<'_> {
     pub(super) fn answer_datagrams(&mut self, slot: usize) -> Result<(), Error> {
         // The source address is needed, which a plain read does not return.
         let plain = !self.has_recvmsg;
-        for _ in 0..MAX_BATCH {
+        for _ in 0..batch_size(self.has_recvmsg) {
             let done = if plain { self.receive(slot)? } else { self.read(slot, self.options.request_size)? };
             let IoResult::Bytes(count) = done else { return Ok(()) };
             let Some(name) = self.message.name else {

@@ -20,7 +20,7 @@ pub(super) struct Exchange {
     phase: Phase,
     /// Bytes of this phase that are still to be read or written.
     left: usize,
-    /// FlowStart of the request, on a client.
+    /// Start of the request, on a client.
     started: u64,
 }
 
@@ -84,6 +84,9 @@ impl Worker<'_> {
             match self.write(slot, left.min(self.options.buffer_size), None)? {
                 IoResult::Bytes(count) if count < left && !self.options.workload.is_udp() => {
                     self.state(slot).left -= count;
+                    if self.has_sendmsg {
+                        return self.interest(slot, epoll::EventFlags::OUT);
+                    }
                 }
                 IoResult::Bytes(_) => break,
                 IoResult::Blocked => return self.interest(slot, epoll::EventFlags::OUT),
@@ -108,8 +111,8 @@ impl Worker<'_> {
                 IoResult::Bytes(count) if count < left && !self.options.workload.is_udp() => {
                     read += count;
                     self.state(slot).left -= count;
-                    // Less than requested: nothing is left to read.
-                    if count < left.min(self.options.buffer_size) {
+                    // A short read has emptied the socket, and a hook must wait until it's ready again.
+                    if self.has_recvmsg || count < left.min(self.options.buffer_size) {
                         self.count(slot, read, 0);
                         return Ok(());
                     }

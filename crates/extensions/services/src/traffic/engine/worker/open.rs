@@ -51,6 +51,7 @@ impl Worker<'_> {
         if !self.options.client {
             return Ok(());
         }
+        self.totals.extend_period(clock());
         if self.options.workload == Workload::TcpCrr {
             return (0..self.counters.len()).try_for_each(|number| self.connect_anew(number));
         }
@@ -159,6 +160,7 @@ impl Worker<'_> {
             }
             socket.set_nonblocking(true).map_err(|error| self.broken("accept", listener, error))?;
             net::configure(self.options, &socket)?;
+            self.totals.extend_period(clock());
             let counter = match self.options.workload {
                 // Connections are many and short: all of a thread count as one flow.
                 Workload::TcpCrr => 0,
@@ -208,7 +210,9 @@ impl Worker<'_> {
 
     /// Closes a flow's socket without calling its hook.
     pub(super) fn remove(&mut self, slot: usize) {
-        self.flows.remove(slot);
+        if self.flows.remove(slot).kind.is_connection() {
+            self.totals.extend_period(clock());
+        }
         if let Some(allowance) = &self.options.allowance {
             allowance.closed();
         }
@@ -230,6 +234,11 @@ impl Worker<'_> {
 
     /// Closes all sockets and collects the remaining results.
     pub(super) fn close(&mut self) -> Result<(), Error> {
+        // The period ends here, so that it excludes the time spent in close hooks.
+        if self.options.client || self.flows.iter().any(|(_, flow)| flow.kind.is_connection()) {
+            self.totals.extend_period(clock());
+        }
+        self.results.totals.push(self.totals);
         let mut result = Ok(());
         let slots: Vec<usize> = self.flows.iter().map(|(slot, _)| slot).collect();
         for slot in slots {

@@ -2,7 +2,7 @@
 
 use rustix::event::epoll;
 
-use super::{IoResult, MAX_BATCH, Worker};
+use super::{IoResult, Worker, batch_size};
 use crate::traffic::engine::error::Error;
 
 impl Worker<'_> {
@@ -33,7 +33,7 @@ impl Worker<'_> {
     /// Reads. Returns whether there may be more; `None`: the flow has ended.
     fn stream_in(&mut self, slot: usize) -> Result<Option<bool>, Error> {
         let want = self.options.buffer_size;
-        for _ in 0..MAX_BATCH {
+        for _ in 0..batch_size(self.has_recvmsg) {
             match self.read(slot, want)? {
                 IoResult::Bytes(count) => {
                     self.count(slot, count, 0);
@@ -54,7 +54,7 @@ impl Worker<'_> {
 
     /// Writes. Returns whether there may be room for more; `None`: the flow has ended.
     fn stream_out(&mut self, slot: usize) -> Result<Option<bool>, Error> {
-        for _ in 0..MAX_BATCH {
+        for _ in 0..batch_size(self.has_sendmsg) {
             match self.write(slot, self.options.buffer_size, None)? {
                 IoResult::Bytes(_) => {}
                 IoResult::Blocked => return Ok(Some(false)),
