@@ -1,7 +1,7 @@
-//! Tests `splay etcd`: output, exit status, data after a kill, and the patterns of `splay.etcd` with it and
-//! with Debian's etcd.
+//! Tests `splay etcd`: output, exit status, data after a kill, and the patterns of `splay.etcd` with it.
 
-use crate::support;
+mod cluster;
+mod hunts;
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -10,7 +10,7 @@ use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::{Outcome, Workspace};
 use rustix::process::{Pid, Signal, kill_process};
@@ -212,7 +212,7 @@ fn patterns_work(address: &str) {
         command.timeout(Duration::from_secs(120));
         command
     });
-    assert!(outcome.out.ends_with("10 passed, 0 failed\n"), "{outcome:?}");
+    assert!(outcome.out.ends_with("15 passed, 0 failed\n"), "{outcome:?}");
     outcome.ended(0);
 }
 
@@ -222,39 +222,4 @@ fn the_patterns_work_with_it() {
     let workspace = Workspace::new();
     let server = Server::start(&workspace, &[]);
     patterns_work(&server.address);
-}
-
-#[test]
-#[ignore = "full tier: needs other programs, or root"]
-fn the_patterns_work_with_etcd() {
-    if !Path::new("/usr/bin/etcd").exists() {
-        return splay_testing::skip("needs etcd-server");
-    }
-    let workspace = Workspace::new();
-    let ports = support::free_ports(2);
-    let [client, peer] = [ports, ports + 1].map(|port| format!("http://127.0.0.1:{port}"));
-    let child = Command::new("/usr/bin/etcd")
-        .current_dir(workspace.path())
-        .args(["--enable-v2", "--data-dir", "data", "--listen-client-urls", &client])
-        .args(["--advertise-client-urls", &client, "--listen-peer-urls", &peer])
-        .args(["--initial-advertise-peer-urls", &peer, "--initial-cluster", &format!("default={peer}")])
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .expect("it is installed");
-    struct Guard(Child);
-    impl Drop for Guard {
-        fn drop(&mut self) {
-            let _ = self.0.kill();
-            let _ = self.0.wait();
-        }
-    }
-    let _guard = Guard(child);
-    let address = client.strip_prefix("http://").expect("a URL");
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while TcpStream::connect(address).is_err() || get(address, "/health").0 != 200 {
-        assert!(Instant::now() < deadline, "etcd does not start");
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    patterns_work(address);
 }

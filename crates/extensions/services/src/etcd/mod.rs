@@ -27,6 +27,9 @@ const PARTS: &[Part] = &[
     Part::methods("splay.etcd.admin", &["splay.etcd"]).offered(),
     Part::methods("splay.etcd.server", &["splay.etcd"]).offered(),
     Part::methods("splay.etcd.registry", &["splay.etcd.patterns"]).offered(),
+    Part::hidden("splay.etcd.barrier"),
+    Part::hidden("splay.etcd.cluster"),
+    Part::hidden("splay.etcd.entry"),
     Part::hidden("splay.etcd.lease").offered(),
     Part::hidden("splay.etcd.transport").offered(),
 ];

@@ -23,6 +23,14 @@ local function client()
   return assert(etcd.new { host = address, failover = false, prefix = prefix, timeout = 10 })
 end
 
+-- Runs a function in a new thread, and returns an expectation about its result.
+local function in_thread(f)
+  local result
+  local thread = events.thread(function() result = f() end)
+  repeat events.sleep(0.01) until events.dead(thread)
+  return expect(result)
+end
+
 describe("a lock", function()
   it("is held by one at a time, in order", function()
     local cli = client()
@@ -47,6 +55,29 @@ describe("a lock", function()
     expect(most).equal(1)
     expect(order).same { 1, 2, 3, 4, 5, 6, 7, 8 }
     for i = 2, 8 do expect(tokens[i] > tokens[i - 1]).is_true() end
+  end)
+
+  it("excludes threads that share it, but lets any thread release it", function()
+    local lock = patterns.lock(client(), "/lock")
+    local token = assert(lock:acquire())
+    expect(lock:acquire()).equal(token)
+    in_thread(function() return lock:acquire(0) or lock:held() or lock:release() end).is_false()
+    expect(lock:held()).is_true()
+    in_thread(function() return lock:release() end).is_true()
+    in_thread(function() return lock:acquire() > token end).is_true()
+    expect(lock:release()).is_true()
+  end)
+
+  it("isn't blocked by a waiting thread that was killed", function()
+    local cli = client()
+    local lock = patterns.lock(cli, "/lock", { ttl = 2 })
+    assert(lock:acquire())
+    local waiter = events.thread(function() lock:acquire() end)
+    repeat events.sleep(0.01) until #cli:readdir("/lock", false, true).body.node.nodes == 2
+    events.kill(waiter)
+    lock:release()
+    expect(lock:acquire(10)).truthy()
+    lock:release()
   end)
 
   it("is not waited for longer than wanted", function()
@@ -135,6 +166,13 @@ describe("a barrier", function()
     expect(patterns.barrier(cli, "/start", 6, 1)).is_true()
   end)
 
+  it("doesn't count a retry, even from a new thread", function()
+    local cli = client()
+    local function try() return select(2, patterns.barrier(cli, "/start", 2, 0)) end
+    for _ = 1, 2 do in_thread(try).equal("timeout") end
+    for _ = 1, 2 do expect(try()).equal("timeout") end
+  end)
+
   it("is not waited at longer than wanted", function()
     expect({ patterns.barrier(client(), "/start", 2, 1) }).same { nil, "timeout" }
   end)
@@ -184,6 +222,26 @@ describe("a registry", function()
     events.sleep(4)
     expect(gone.b).is_true()
     events.kill(thread)
+  end)
+
+  it("rejects a name that wouldn't be listed", function()
+    local registry = patterns.registry(client(), "/nodes")
+    for _, name in ipairs { "_a", "a/b", "" } do
+      expect({ registry:join(name) }).same { nil, "invalid name" }
+    end
+  end)
+
+  it("keeps its lease after a renewal whose response was lost", function()
+    local cli = client()
+    local registry = patterns.registry(cli, "/nodes", { ttl = 2 })
+    registry:join("a", false)
+    local since = registry:here()
+    cli:refresh("/nodes/a", 2)
+    events.sleep(2)
+    expect(registry:here()).equal(since)
+    expect(registry:members()).same { a = false }
+    cli:refresh("/nodes/a", 2)
+    expect(registry:leave()).is_true()
   end)
 
   it("comes back when the server has forgotten it", function()

@@ -95,6 +95,18 @@ describe("keys", function()
     expect(cli:get("/n").body.node.value).equal(1.5)
   end)
 
+  it("keep every digit of a number, and add none", function()
+    local cli = both()
+    for _, value in ipairs { 2 ^ 53 - 1, 0.1 + 0.2, 1 / 3, { id = { 2 ^ 52 + 1 } } } do
+      cli:set("/n", value)
+      expect(cli:get("/n").body.node.value).same(value)
+      expect(cli:delete("/n", value).status).equal(200)
+    end
+    expect(cli:set("/n", 0.1).body.node.value).equal("0.1")
+    expect(cli:set("/n").body.node.value).equal("null")
+    expect(require("cjson").encode_number_precision()).equal(14)
+  end)
+
   it("are set only if they are there, or are not", function()
     local cli = both()
     expect(cli:setx("/k", 1).body.errorCode).equal(100)
@@ -359,13 +371,23 @@ describe("other servers", function()
     expect(other:set("/k", 2).failover).is_nil()
   end)
 
+  it("take over after an unanswered write, without repeating it", function()
+    local cli, _, address = both()
+    local other = etcd.new { host = answering(""), peer = address }
+    expect((other:set("/k", 1))).is_nil()
+    expect(cli:get("/k").status).equal(404)
+    expect(other:set("/k", 1).status).equal(201)
+  end)
+
   it("need not be known", function()
-    local _, _, address = both()
-    local cli = etcd.new { host = address, peer = "http://127.0.0.1:1" }
-    local answer = cli:set("/k", 1)
-    expect({ answer.status, answer.initFailoverURIs }).same { 201, false }
+    local host = answering("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n")
+    local gone, listener = answering("")
+    listener:close()
+    local cli = etcd.new { host = host, peer = gone }
+    local answer = cli:version()
+    expect({ answer.status, answer.initFailoverURIs }).same { 200, false }
     expect(answer.err).equal("connection refused")
-    expect(cli:set("/k", 1).initFailoverURIs).is_false()
+    expect(cli:version().initFailoverURIs).is_false()
   end)
 end)
 

@@ -19,17 +19,17 @@
 ---
 --- Since: 0.1
 local cjson = require "cjson"
+local cluster = require "splay.etcd.cluster"
 local transport = require "splay.etcd.transport"
 
-local endpoint, once = transport.endpoint, transport.once
+local endpoint = transport.endpoint
 local normalise, escape, fields = transport.normalise, transport.escape, transport.fields
 local type, pairs, ipairs, tostring, pcall = type, pairs, ipairs, tostring, pcall
 local setmetatable, concat = setmetatable, table.concat
 
 local M = {}
 
---- Maximum number of redirects to follow for one request.
-local MOST_REDIRECTIONS = 5
+local NO_V2 = "the server doesn't offer etcd's v2 API; start etcd with --enable-v2"
 
 local FORM = "application/x-www-form-urlencoded"
 
@@ -42,8 +42,7 @@ local FORM = "application/x-www-form-urlencoded"
 --- defaults to -1 (no expiry)
 ---@field prefix string? path to prepend to every key
 ---@field timeout integer? request timeout in seconds, or 0 for no timeout; defaults to 60
----@field failover boolean? if false, the client doesn't ask `peer` for other servers to fail over
---- to
+---@field failover boolean? if false, the client doesn't look for other servers to fail over to
 ---@field headers table<string, string>? extra headers to send with every request
 
 ---@class splay.etcd.Answer
@@ -66,51 +65,26 @@ Client.__index = Client
 local function is_integer(v) return type(v) == "number" and v % 1 == 0 end
 local function is_unsigned(v) return is_integer(v) and v >= 0 end
 
--- Asks for the list of servers.
-local function learn(self)
-  local ask = {
-    method = "GET", target = "/v2/admin/machines", timeout = self.timeout, headers = self.headers,
-  }
-  local answer, reason = once(self.admin, ask)
-  if not answer or answer.status ~= 200 or type(answer.body) ~= "table" then
-    return false, reason or "status " .. answer.status
-  end
-  local others = { keys = {}, admin = {} }
-  for _, machine in ipairs(answer.body) do
-    others.keys[#others.keys + 1] = type(machine.clientURL) == "string" and machine.clientURL or nil
-    others.admin[#others.admin + 1] = type(machine.peerURL) == "string" and machine.peerURL or nil
-  end
-  self.others = others
-  return true
-end
-
--- Another server that the client has not tried yet.
-local function another(self, which, tried)
-  for _, address in ipairs(self.others and self.others[which] or {}) do
-    local where = endpoint(address)
-    if where and not tried[where.address] then return where end
-  end
-end
-
---- Discovers the cluster's other servers by querying `peer`. The first request does this
---- automatically unless the `failover` option is false.
+--- Discovers the cluster's other servers by querying `host`, and then `peer`. The first request
+--- does this automatically unless the `failover` option is false.
 ---
 --- `cli:initFailoverURIs()  --> true`
 ---
---- Errors: `false, "reason"` if the server at `peer` doesn't respond.
+--- Errors: `false, "reason"` if neither server lists the members.
 ---
 --- Since: 0.2
 ---@async
 ---@return boolean known
 ---@return string? reason
-function Client:initFailoverURIs() return learn(self) end
+function Client:initFailoverURIs() return cluster.discover(self) end
 
 --- Sends a raw request, for anything the other methods don't cover.
 ---
 --- `cli:request("keys", "GET", "/health").body  --> "{\"health\":\"true\"}"`
 ---
---- Errors: `nil, "reason"` if the connection fails or the response isn't valid HTTP or JSON. If the
---- server rejects the request, you get a response rather than an error, so check its `status`.
+--- Errors: `nil, "reason"` if the connection fails, the response isn't valid HTTP or JSON, or the
+--- server doesn't offer the v2 API. If the server rejects the request, you get a response rather
+--- than an error, so check its `status`.
 ---@async
 ---@param which "keys"|"admin" "keys" for the server at `host`, or "admin" for the server at `peer`
 ---@param method string
@@ -122,34 +96,20 @@ function Client:initFailoverURIs() return learn(self) end
 ---@return string? reason
 function Client:request(which, method, target, body, timeout, kind)
   local learned, unlearned
-  if self.failover and not self.others then learned, unlearned = learn(self) end
+  if self.failover and not self.others then learned, unlearned = cluster.discover(self) end
   local ask = {
     method = method, target = target, body = body, kind = kind or FORM,
     timeout = timeout or self.timeout, headers = self.headers,
   }
-  local where, tried, hops, moved = self[which], {}, 0, nil
-  local answer, reason, connected
-  while where do
-    tried[where.address] = true
-    answer, reason, connected = once(where, ask)
-    local location = answer and answer.status == 307 and answer.header.location
-    if location and hops < MOST_REDIRECTIONS then
-      hops = hops + 1
-      where = endpoint(location)
-    elseif answer or connected then
-      break
-    else
-      where = another(self, which, tried)
-    end
-    moved = where or moved
-  end
+  local answer, reason = cluster.send(self, which, ask)
   if not answer then
     if reason == "timeout" then return { status = 408 } end
     return nil, reason
   end
-  if moved then
-    self[which] = moved
-    answer.failover = moved.address
+  -- The v2 API explains a missing key in JSON, so a plain 404 means that the API itself is missing.
+  local is_plain_404 = answer.status == 404 and method ~= "HEAD" and type(answer.body) ~= "table"
+  if is_plain_404 and (target:find("^/v2/keys") or target:find("^/v2/stats/")) then
+    return nil, NO_V2
   end
   if learned ~= nil then answer.initFailoverURIs, answer.err = learned, unlearned end
   return answer
@@ -162,11 +122,28 @@ local function target(self, key, query)
   return text == "" and path or path .. "?" .. text
 end
 
+-- Returns whether every number in a value survives being written in this format.
+local function is_exact(value, format)
+  if type(value) == "number" then return tonumber(format:format(value)) == value end
+  if type(value) ~= "table" then return true end
+  for key, item in pairs(value) do
+    if not (is_exact(key, format) and is_exact(item, format)) then return false end
+  end
+  return true
+end
+
+-- Adds digits only where cjson would round, because conditions compare the stored text: 0.1 must
+-- still match the "0.1" that another client wrote.
 local function encode(value)
   local ok, text = pcall(cjson.encode, value)
-  if not ok or value == nil then
-    return nil, ('encoding error: "%s"'):format(ok and "nil has no value" or tostring(text))
-  end
+  if not ok then return nil, ('encoding error: "%s"'):format(tostring(text)) end
+  local usual = cjson.encode_number_precision()
+  local digits = usual
+  while digits < 17 and not is_exact(value, "%." .. digits .. "g") do digits = digits + 1 end
+  if digits == usual then return text end
+  cjson.encode_number_precision(digits)
+  text = cjson.encode(value)
+  cjson.encode_number_precision(usual)
   return text
 end
 
@@ -203,7 +180,7 @@ end
 --- isn't valid JSON.
 ---@async
 ---@param key string
----@param consistent boolean? if true, reads from the leader (etcd 0.4)
+---@param consistent boolean? if true, the read is linearizable; otherwise it may be stale
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:get(key, consistent)
@@ -212,7 +189,8 @@ function Client:get(key, consistent)
   if consistent ~= nil and type(consistent) ~= "boolean" then
     return nil, "consistent must be boolean"
   end
-  local query = { "consistent", consistent and "true" }
+  -- etcd 0.4 calls this parameter `consistent`, and later versions call it `quorum`.
+  local query = { "consistent", consistent, "quorum", consistent }
   local answer, reason = self:request("keys", "GET", target(self, key, query))
   local node = answer and answer.status == 200 and type(answer.body) == "table" and answer.body.node
   if node and not node.dir then
@@ -372,7 +350,7 @@ end
 ---@async
 ---@param key string
 ---@param recursive boolean? if true, lists subdirectories recursively
----@param consistent boolean? if true, reads from the leader (etcd 0.4)
+---@param consistent boolean? if true, the read is linearizable; otherwise it may be stale
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
 function Client:readdir(key, recursive, consistent)
@@ -384,7 +362,7 @@ function Client:readdir(key, recursive, consistent)
   if consistent ~= nil and type(consistent) ~= "boolean" then
     return nil, "consistent must be boolean"
   end
-  local query = { "recursive", recursive and "true", "consistent", consistent and "true" }
+  local query = { "recursive", recursive, "consistent", consistent, "quorum", consistent }
   local answer, reason = self:request("keys", "GET", target(self, key, query))
   local node = answer and answer.status == 200 and type(answer.body) == "table" and answer.body.node
   if node and not node.dir then answer.status, node.dir = 404, false end
@@ -462,7 +440,7 @@ function Client:setTTL(key, ttl)
   local wrong = check_key(key, true)
   if wrong then return nil, wrong end
   if not is_integer(ttl) then return nil, "ttl must be integer" end
-  local answer, reason = self:request("keys", "GET", target(self, key))
+  local answer, reason = self:request("keys", "GET", target(self, key, { "quorum", true }))
   if not answer or answer.status ~= 200 then return answer, reason end
   local node = answer.body.node
   local query, body = { "prevExist", "true" }, nil
@@ -487,9 +465,10 @@ end
 ---@param key string
 ---@param ttl integer time to live in seconds
 ---@param value any? value that the key must currently have
+---@param modifiedIndex integer? index at which the key must have been last modified
 ---@return splay.etcd.Answer? answer nil if the request fails
 ---@return string? reason
-function Client:refresh(key, ttl, value)
+function Client:refresh(key, ttl, value, modifiedIndex)
   local wrong = check_key(key, true)
   if wrong then return nil, wrong end
   if not is_unsigned(ttl) then return nil, "ttl must be integer" end
@@ -498,7 +477,7 @@ function Client:refresh(key, ttl, value)
     text, reason = encode(value)
     if not text then return nil, reason end
   end
-  local query = { "prevExist", "true", "prevValue", text }
+  local query = { "prevExist", "true", "prevValue", text, "prevIndex", modifiedIndex or false }
   local body = fields { "refresh", "true", "ttl", ttl }
   return self:request("keys", "PUT", target(self, key, query), body)
 end

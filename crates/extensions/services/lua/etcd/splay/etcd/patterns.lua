@@ -18,20 +18,14 @@ local events = require "splay.events"
 local cjson = require "cjson"
 local core = require "splay.misc_core"
 local lease = require "splay.etcd.lease"
+local entries = require "splay.etcd.entry"
+local running = require("splay.events_core").running
 
 local ipairs, pcall, type = ipairs, pcall, type
 
 local M = {}
 
-local TTL, RETRY = lease.TTL, lease.RETRY
-local keep, index_of, reason_of = lease.keep, lease.index_of, lease.reason_of
-
--- Whole seconds until a time, as the server needs them, or nil if the time is over.
-local function left(deadline)
-  if not deadline then return 0 end
-  local seconds = deadline - core.now()
-  if seconds > 0 then return math.ceil(seconds) end
-end
+local reason_of = lease.reason_of
 
 ---@class splay.etcd.LineOptions
 ---@field ttl integer? seconds until an entry expires unless it is renewed; defaults to 5
@@ -40,7 +34,7 @@ end
 
 --- A queue of waiting clients, used to build locks and elections. The client at the front is the
 --- lock holder or leader. Each client watches only its predecessor, so a change doesn't wake the
---- whole queue.
+--- whole queue. Threads that share this object each get their own entry, as with a lock.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -53,6 +47,26 @@ end
 --- holder
 local Line = {}
 Line.__index = Line
+
+local function entry_of_thread(self)
+  local thread = running()
+  for _, entry in ipairs(self.entries) do
+    if entry.thread == thread then return entry end
+  end
+end
+
+-- Returns the entry that a call refers to. A thread that has entered means its own, even after
+-- losing it, so that it can't release the next thread's lock. Other threads mean the holder's, and
+-- so does every thread once the holder's thread has terminated.
+local function current_entry(self)
+  local own, front = entry_of_thread(self), nil
+  if own and not own.over then return own end
+  for _, entry in ipairs(self.entries) do
+    if not entry.over and (not front or entry.first) then front = entry end
+  end
+  if front and (not own or events.dead(front.thread)) then return front end
+  return own
+end
 
 --- Creates a queue of waiting clients, stored in the directory `dir`.
 ---
@@ -67,36 +81,26 @@ Line.__index = Line
 ---@return splay.etcd.Line
 function M.line(cli, dir, opts)
   opts = opts or {}
-  local line = { cli = cli, dir = dir, ttl = opts.ttl or TTL, value = opts.value, lost = opts.lost }
+  local line = {
+    cli = cli, dir = dir, ttl = opts.ttl or lease.TTL, value = opts.value, lost = opts.lost,
+    entries = {},
+  }
   if line.value == nil then line.value = true end
   return setmetatable(line, Line)
 end
 
-function Line:_lose()
-  self.key, self.index, self.first = nil, nil, nil
-  if self.lost then self.lost() end
-  events.fire(self)
-end
-
--- Returns the places without an order. A queue can be long, and no function needs all of it sorted.
-local function places(self)
-  local answer, reason = self.cli:readdir(self.dir)
-  if answer and answer.status == 404 then return {}, answer end
-  if not answer or answer.status ~= 200 then return nil, reason_of(answer, reason) end
-  return answer.body.node.nodes or {}, answer
-end
-
-local function name_of(node) return node.key:match("[^/]+$") end
-
--- Returns the place before the client's own, and whether the client's own exists.
-local function place_before(nodes, own, index)
-  local before, found
-  for _, node in ipairs(nodes) do
-    local created = node.createdIndex
-    if created == index and name_of(node) == own then found = true end
-    if created < index and (not before or created > before.createdIndex) then before = node end
+-- Replaces the calling thread's entry, and forgets those that no thread can refer to any more.
+local function add_entry(self)
+  local added, kept = entries.new(self), {}
+  added.thread = running()
+  for _, entry in ipairs(self.entries) do
+    if entry.thread ~= added.thread and (entry.key or not events.dead(entry.thread)) then
+      kept[#kept + 1] = entry
+    end
   end
-  return before, found
+  kept[#kept + 1] = added
+  self.entries = kept
+  return added
 end
 
 --- Joins the back of the queue and waits until this client reaches the front.
@@ -113,43 +117,15 @@ end
 ---@return integer? index the entry's index, which increases with each new holder, or nil on failure
 ---@return string? reason
 function Line:enter(timeout)
-  local deadline = timeout and core.now() + timeout
-  if not self.key then
-    local asked = core.now()
-    local answer, reason = self.cli:push(self.dir, self.value, self.ttl)
-    if not answer or answer.status ~= 201 then return nil, reason_of(answer, reason) end
-    self.index = answer.body.node.createdIndex
-    -- The name of the key for the client, without its prefix.
-    keep(self, self.cli, self.dir .. "/" .. answer.body.node.key:match("[^/]+$"), self.ttl)
-    self.valid_until = lease.until_when(asked, self.ttl)
-  end
-  local own, index = self.key:match("[^/]+$"), self.index
-  while self.key do
-    local nodes, answer = places(self)
-    local before, found = place_before(nodes or {}, own, index)
-    if nodes and not found then
-      if self.key then self:_lose() end
-      break
-    end
-    if nodes and not before then
-      self.first = true
-      return self.index
-    end
-    local seconds = left(deadline)
-    if not seconds then
-      self:leave()
-      return nil, "timeout"
-    end
-    if nodes then
-      -- Checks periodically, because the server may have restarted without its data.
-      local most = self.ttl * 2
-      if seconds == 0 or seconds > most then seconds = most end
-      self.cli:wait(self.dir .. "/" .. name_of(before), index_of(answer) + 1, seconds)
-    else
-      events.sleep(RETRY)
-    end
-  end
-  return nil, "lost"
+  local deadline, previous = lease.deadline(timeout), entry_of_thread(self)
+  if previous and previous:held() then return previous.index end
+  if previous then previous:discard() end
+  local entry = add_entry(self)
+  local index, reason = entry:wait(deadline)
+  if not index then return nil, reason end
+  -- The thread may now finish and let another one call `leave`, but an error still frees the entry.
+  entry.guard.secure = 1
+  return index
 end
 
 --- Returns whether this client is at the front of the queue. It checks the entry's expiry time
@@ -157,7 +133,10 @@ end
 ---
 --- `line:held()  --> false`
 ---@return boolean
-function Line:held() return self.first == true and core.now() < self.valid_until end
+function Line:held()
+  local entry = current_entry(self)
+  return entry ~= nil and entry:held()
+end
 
 --- Leaves the queue, deleting this client's entry.
 ---
@@ -165,11 +144,8 @@ function Line:held() return self.first == true and core.now() < self.valid_until
 ---@async
 ---@return boolean left false if the client had no entry or the server didn't respond
 function Line:leave()
-  local key = self.key
-  if not key then return false end
-  self.key, self.index, self.first = nil, nil, nil
-  local answer = self.cli:delete(key)
-  return answer ~= nil and answer.status == 200
+  local entry = current_entry(self)
+  return entry ~= nil and entry:withdraw()
 end
 
 --- ```lua
@@ -182,6 +158,10 @@ local Lock = {}
 Lock.__index = Lock
 
 --- Creates an exclusive lock. Clients acquire it in the order they requested it.
+---
+--- Threads that share the lock object exclude each other too. In a thread that has called
+--- `acquire`, `held` and `release` refer to that thread's claim. In any other thread, they refer to
+--- the current holder's. The lock is released if the thread that holds it dies with an error.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -231,7 +211,8 @@ function Lock:release() return self.line:leave() end
 local Election = {}
 Election.__index = Election
 
---- Creates a leader election. Only one candidate is the leader at a time.
+--- Creates a leader election. Only one candidate is the leader at a time. The returned object is a
+--- single candidate, however many threads use it.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -243,7 +224,7 @@ Election.__index = Election
 ---@param opts splay.etcd.LineOptions? the `value` option identifies the leader to other clients
 ---@return splay.etcd.Election
 function M.election(cli, dir, opts)
-  return setmetatable({ line = M.line(cli, dir, opts) }, Election)
+  return setmetatable({ line = M.line(cli, dir, opts), campaigning = events.lock(2) }, Election)
 end
 
 --- Enters this client as a candidate and waits until it is elected leader.
@@ -256,13 +237,28 @@ end
 ---@param timeout number? maximum time to wait, in seconds
 ---@return integer? term the term, which increases with each new leader, or nil on failure
 ---@return string? reason
-function Election:campaign(timeout) return self.line:enter(timeout) end
+function Election:campaign(timeout)
+  local deadline = lease.deadline(timeout)
+  if not self.campaigning:lock(timeout) then return nil, "timeout" end
+  local term, reason = self:leads() and self.entry.index, nil
+  if not term then
+    if self.entry then self.entry:discard() end
+    self.entry = add_entry(self.line)
+    term, reason = self.entry:wait(deadline)
+    -- Leadership doesn't depend on the thread that campaigned.
+    self.entry.guard:unlock()
+    self.entry.guard = nil
+  end
+  self.campaigning:unlock()
+  if not term then return nil, reason end
+  return term
+end
 
 --- Returns whether this client is the leader, based on the local clock and the key's TTL.
 ---
 --- `election:leads()  --> false`
 ---@return boolean
-function Election:leads() return self.line:held() end
+function Election:leads() return self.entry ~= nil and self.entry:held() end
 
 --- Waits until this client is no longer the leader.
 ---
@@ -271,8 +267,9 @@ function Election:leads() return self.line:held() end
 --- `election:wait_end()`
 ---@async
 function Election:wait_end()
-  while self:leads() do
-    events.wait(self.line, self.line.valid_until - core.now())
+  local entry = self.entry
+  while entry and entry:held() do
+    events.wait(entry, entry.valid_until - core.now() + lease.TICK)
   end
 end
 
@@ -281,11 +278,7 @@ end
 --- `election:resign()  --> false`
 ---@async
 ---@return boolean resigned false if the client wasn't a candidate or the server didn't respond
-function Election:resign()
-  local left_line = self.line:leave()
-  events.fire(self.line)
-  return left_line
-end
+function Election:resign() return self.entry ~= nil and self.entry:withdraw() end
 
 --- Returns the current leader's value and term.
 ---
@@ -296,7 +289,7 @@ end
 ---@return any value the leader's value, or nil if there is no leader or the request fails
 ---@return integer|string|nil term the leader's term, or the error message on failure
 function Election:leader()
-  local nodes, reason = places(self.line)
+  local nodes, reason = lease.list(self.line.cli, self.line.dir)
   if not nodes then return nil, reason end
   local first = nodes[1]
   if not first then return nil, nil end
@@ -304,11 +297,15 @@ function Election:leader()
     if node.createdIndex < first.createdIndex then first = node end
   end
   local ok, value = pcall(cjson.decode, first.value)
-  return ok and value or nil, first.createdIndex
+  if not ok then value = nil end
+  return value, first.createdIndex
 end
 
---- Waits at a barrier until `count` clients have arrived. Clients that arrive after that pass
+--- Waits at a barrier until `count` participants have arrived. Those that arrive after that pass
 --- through immediately.
+---
+--- Each thread is one participant, and it counts once however often it retries. A thread that
+--- replaces a terminated one, or runs after its node has restarted, doesn't count again either.
 ---
 --- ```lua
 --- etcd.serve(2379)
@@ -320,32 +317,12 @@ end
 ---@async
 ---@param cli splay.etcd.Client
 ---@param dir string
----@param count integer number of clients to wait for
+---@param count integer number of participants to wait for
 ---@param timeout number? maximum time to wait, in seconds
 ---@return true? open nil on failure
 ---@return string? reason
 function M.barrier(cli, dir, count, timeout)
-  local deadline = timeout and core.now() + timeout
-  local open = dir .. "/_open"
-  local answer, reason = cli:push(dir .. "/arrived", true)
-  if not answer or answer.status ~= 201 then return nil, reason_of(answer, reason) end
-  answer, reason = cli:readdir(dir .. "/arrived")
-  if not answer or answer.status ~= 200 then return nil, reason_of(answer, reason) end
-  if #(answer.body.node.nodes or {}) >= count then
-    answer, reason = cli:set(open, true)
-    if not answer or answer.status > 201 then return nil, reason_of(answer, reason) end
-    return true
-  end
-  while true do
-    answer, reason = cli:get(open)
-    if not answer then return nil, reason_of(answer, reason) end
-    if answer.status == 200 then return true end
-    local seconds = left(deadline)
-    if not seconds then return nil, "timeout" end
-    if answer.status ~= 404 then return nil, reason_of(answer) end
-    answer = cli:wait(open, index_of(answer) + 1, seconds)
-    if not answer then events.sleep(RETRY) end
-  end
+  return require("splay.etcd.barrier").wait(cli, dir, count, timeout)
 end
 
 --- ```lua
@@ -356,6 +333,9 @@ end
 ---@class splay.etcd.Counter
 local Counter = {}
 Counter.__index = Counter
+
+local UNCERTAIN = "an etcd counter's `add` failed but may have taken effect; retrying it can count "
+  .. "twice"
 
 --- Creates a shared counter that multiple clients can update.
 ---
@@ -380,7 +360,7 @@ function M.counter(cli, key) return setmetatable({ cli = cli, key = key }, Count
 ---@return integer|string|nil index index of the last update, nil if there hasn't been one, or the
 --- error message on failure
 function Counter:get()
-  local answer, reason = self.cli:get(self.key)
+  local answer, reason = self.cli:get(self.key, true)
   if answer and answer.status == 404 then return 0, nil end
   if not answer or answer.status ~= 200 then return nil, reason_of(answer, reason) end
   local node = answer.body.node
@@ -393,11 +373,14 @@ end
 --- `counter:add(2)  --> 2`
 --- `counter:add()   --> 3`
 ---
---- Errors: the same as for `get`.
+--- Errors: the same as for `get`. If the update was sent but not acknowledged, it may still have
+--- taken effect, so retrying could add the amount twice. In that case, the third result is true and
+--- SPLAY prints a warning.
 ---@async
 ---@param amount number? amount to add; defaults to 1
 ---@return number? value the new value, or nil on failure
 ---@return string? reason
+---@return true? uncertain true if the call failed but may have changed the counter
 function Counter:add(amount)
   while true do
     local value, index = self:get()
@@ -411,6 +394,10 @@ function Counter:add(amount)
     end
     local status = answer and answer.status
     if status == 200 or status == 201 then return value end
+    if not status or status == 408 or status >= 500 then
+      require("splay.layer_core").warn(UNCERTAIN)
+      return nil, reason_of(answer, reason), true
+    end
     if status ~= 412 and status ~= 404 then return nil, reason_of(answer, reason) end
   end
 end

@@ -1,4 +1,8 @@
 --- Implements the membership registry for `splay.etcd.patterns`.
+---
+--- Each member leases a key with its own name, and sets it again if the lease is lost. Joining and
+--- leaving reuse that key, so a mutex keeps them in order, and a deletion names the key's index in
+--- case the network delays it until after the next join.
 local events = require "splay.events"
 local cjson = require "cjson"
 local core = require "splay.misc_core"
@@ -21,15 +25,27 @@ local keep, index_of, reason_of = lease.keep, lease.index_of, lease.reason_of
 local Registry = {}
 Registry.__index = Registry
 
+-- The caller holds the mutex.
+local function register(self, cli, name, value)
+  local key, sent = self.dir .. "/" .. name, core.now()
+  local answer, reason = cli:set(key, value, self.ttl)
+  if not answer or answer.status > 201 then return nil, reason_of(answer, reason) end
+  self.name, self.value, self.since = name, value, answer.body.node.modifiedIndex
+  keep(self, self.cli, key, self.ttl, sent, answer.body.node)
+  return true
+end
+
 function Registry:_lose()
   -- Other clients consider this member gone. It joins again by itself.
   self.key = nil
-  local name, value = self.name, self.value
-  events.thread(function()
-    while self.name == name and not self.key and not self:join(name, value) do
-      events.sleep(RETRY)
-    end
-  end)
+  local cli = lease.with_timeout(self.cli, self.ttl)
+  while true do
+    self.mutex:lock()
+    local done = self.key or not self.name or register(self, cli, self.name, self.value)
+    self.mutex:unlock()
+    if done then return end
+    events.sleep(RETRY)
+  end
 end
 
 --- Registers this client as `name`. The entry lasts until the client leaves or stops renewing it.
@@ -37,22 +53,21 @@ end
 --- `registry:join("c", { port = 1 })  --> true`
 --- `registry:leave()  --> true`
 ---
---- Errors: `nil, "reason"` if the server doesn't respond or rejects the request.
+--- Errors: `nil, "reason"` if the name is invalid, or if the server doesn't respond or rejects the
+--- request.
 ---@async
----@param name string the member's name, which must not contain slashes
+---@param name string the member's name, which must not contain slashes or start with `_`
 ---@param value any? value for other clients to read; defaults to true
 ---@return true? joined nil on failure
 ---@return string? reason
 function Registry:join(name, value)
   if value == nil then value = true end
-  local asked = core.now()
-  local key = self.dir .. "/" .. name
-  local answer, reason = self.cli:set(key, value, self.ttl)
-  if not answer or answer.status > 201 then return nil, reason_of(answer, reason) end
-  self.name, self.value = name, value
-  if self.key ~= key then keep(self, self.cli, key, self.ttl) end
-  self.valid_until = lease.until_when(asked, self.ttl)
-  self.since = answer.body.node.modifiedIndex
+  -- A listing omits keys that start with `_`, and those in subdirectories.
+  if not tostring(name):find("^[^_/][^/]*$") then return nil, "invalid name" end
+  self.mutex:lock()
+  local joined, reason = register(self, self.cli, name, value)
+  self.mutex:unlock()
+  if not joined then return nil, reason end
   return true
 end
 
@@ -73,19 +88,24 @@ end
 ---@async
 ---@return boolean left false if the client wasn't registered or the server didn't respond
 function Registry:leave()
-  local key = self.key
+  self.mutex:lock()
+  local key, answer = self.key, nil
+  local index = key and self.lease.index
   self.key, self.name = nil, nil
-  local answer = key and self.cli:delete(key)
+  while index do
+    answer = self.cli:delete(key, nil, index)
+    index = lease.conflicting_index(answer)
+  end
+  self.mutex:unlock()
   return answer ~= nil and answer.status == 200
 end
 
 -- Returns the values by name, and the answer of the server.
 local function read(self)
-  local answer, reason = self.cli:readdir(self.dir)
-  if answer and answer.status == 404 then return {}, answer end
-  if not answer or answer.status ~= 200 then return nil, reason_of(answer, reason) end
+  local nodes, answer = lease.list(self.cli, self.dir)
+  if not nodes then return nil, answer end
   local members = {}
-  for _, node in ipairs(answer.body.node.nodes or {}) do
+  for _, node in ipairs(nodes) do
     local ok, value = pcall(cjson.decode, node.value)
     if ok then members[node.key:match("[^/]+$")] = value end
   end
@@ -151,7 +171,7 @@ function Registry:watch(came, gone)
         local name, value = node.key:match("[^/]+$"), nil
         if node.value then
           local ok, decoded = pcall(cjson.decode, node.value)
-          value = ok and decoded or true
+          value = not ok or decoded
         end
         set(name, value)
       else
@@ -168,7 +188,8 @@ end
 ---@param opts { ttl: integer? }?
 ---@return splay.etcd.Registry
 function M.new(cli, dir, opts)
-  return setmetatable({ cli = cli, dir = dir, ttl = opts and opts.ttl or lease.TTL }, Registry)
+  local ttl = opts and opts.ttl or lease.TTL
+  return setmetatable({ cli = cli, dir = dir, ttl = ttl, mutex = events.lock(2) }, Registry)
 end
 
 return M
