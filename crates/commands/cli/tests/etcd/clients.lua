@@ -40,19 +40,32 @@ local function work(client)
   end
 end
 
--- Odd seeds kill the leader, and even seeds kill a follower.
-local function choose_victim()
+-- A follower that was frozen during a write is behind when it wakes up, with a read waiting.
+local function read_from_lagging_follower(leader, follower)
+  local writer, reader = connect(leader), connect(follower)
+  read(reader, "/k1")
+  for _ = 1, 5 do
+    os.execute("kill -STOP " .. pids[follower])
+    write(writer, "/k1")
+    events.thread(function() os.execute("kill -CONT " .. pids[follower]) end)
+    read(reader, "/k1")
+  end
+end
+
+local function find_leader()
   while true do
     for member = 1, 3 do
-      local is_leader = connect(member):statsSelf().body.state == "StateLeader"
-      if is_leader == (seed % 2 == 1) then return member end
+      if connect(member):statsSelf().body.state == "StateLeader" then return member end
     end
   end
 end
 
 events.run(function()
   math.randomseed(seed)
-  local victim, clients = choose_victim(), {}
+  local leader = find_leader()
+  local follower = leader % 3 + 1
+  read_from_lagging_follower(leader, follower)
+  local victim, clients = seed % 2 == 1 and leader or follower, {}
   for i = 1, 6 do clients[i] = connect(i % 3 + 1) end
   local lock = patterns.lock(connect(victim), "/lock", { ttl = 60 })
   local token = assert(lock:acquire())
