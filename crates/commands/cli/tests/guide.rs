@@ -114,7 +114,7 @@ fn run_pages(is_chosen: impl Fn(&str) -> bool) {
 #[test]
 #[ignore = "full tier: runs in real time"]
 fn each_page_of_the_reference_begins_with_an_example_that_runs() {
-    const WITHOUT_EXAMPLE: [&str; 4] = ["applications", "choosing", "figures", "glossary"];
+    const WITHOUT_EXAMPLE: [&str; 3] = ["applications", "figures", "glossary"];
     let mut failures = Vec::new();
     for entry in fs::read_dir(docs().join("reference")).expect("the reference") {
         let path = entry.expect("readable").path();

@@ -6,6 +6,7 @@ use super::subject::{Subject, checkout, lua_files, program, subjects};
 
 subjects! {
     broadcast: Subject { limits: &["crash", "restart"], ..program("docs/guide/code/byzantine/broadcast.lua") },
+    calc: program("docs/guide/code/calls/calc.lua"),
     pace: program("docs/guide/code/calls/pace.lua"),
     relay: program("docs/guide/code/calls/relay.lua"),
     silence: program("docs/guide/code/calls/silence.lua"),
@@ -47,8 +48,7 @@ subjects! {
 }
 
 /// Programs that the guide shows in order to fail or to hang.
-const WRONG: [&str; 4] = [
-    "calls/calc.lua",       // divides by zero
+const WRONG: [&str; 3] = [
     "hunting/lock.lua",     // has two owners after a pause
     "tests/wrong_test.lua", // a test that fails
     "threads/stuck.lua",    // never waits
