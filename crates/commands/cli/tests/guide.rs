@@ -75,7 +75,7 @@ fn every_page_and_every_program_has_its_place() {
 }
 
 /// Pages whose commands compute for half a minute.
-const COSTLY: [&str; 2] = ["own-layer", "propagation"];
+const COSTLY: [&str; 1] = ["propagation"];
 
 #[test]
 #[ignore = "full tier: runs in real time"]

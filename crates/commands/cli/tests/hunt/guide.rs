@@ -48,26 +48,23 @@ subjects! {
 }
 
 /// Programs that the guide shows in order to fail or to hang.
-const WRONG: [&str; 3] = [
-    "hunting/lock.lua",     // has two owners after a pause
-    "tests/wrong_test.lua", // a test that fails
-    "threads/stuck.lua",    // never waits
+const WRONG: [&str; 2] = [
+    "hunting/lock.lua",  // has two owners after a pause
+    "threads/stuck.lua", // never waits
 ];
 
 /// Files that aren't distributed programs. Most are loaded by another command.
-const NO_JOBS: [&str; 13] = [
+const NO_JOBS: [&str; 11] = [
     "experiment/figures.lua",    // splay experiment
     "lab/broadcast.lua",         // lab.lua
     "lab/grade.lua",             // splay lua
     "lab/lab.lua",               // grade.lua
     "lab/solution.lua",          // lab.lua
     "layers/flood.lua",          // splay bench
-    "measuring/slowest.lua",     // splay lua
     "measuring/train.lua",       // only computes
     "nbd/memory.lua",            // splay nbd
     "objstore/counter.lua",      // splay objstore
     "tests/counter_test.lua",    // splay test
-    "tests/sleep_test.lua",      // splay test
     "traffic/slow_requests.lua", // splay traffic
 ];
 

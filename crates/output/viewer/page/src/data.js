@@ -87,7 +87,7 @@
 /** @typedef {{lines: ExplanationLine[], difference: string[]}} Explanation */
 
 /**
- * See docs/reference/page.md.
+ * See docs/guide/debugging.md.
  * @typedef {object} Words
  * @property {string | null} title
  * @property {string | null} start
