@@ -1,5 +1,5 @@
 -- The test bench of the broadcast interface. The first node lets random nodes broadcast a batch of
--- values, and asks all nodes for their deliveries. docs/reference/bench.md defines the metrics.
+-- values, and asks all nodes for their deliveries. docs/reference/layers.md defines the metrics.
 require "splay.base"
 local measure, messages = require "splay.measure", require "splay.messages"
 local parallel, proof, rpc = require "splay.parallel", require "splay.proof", require "splay.urpc"

@@ -1,5 +1,5 @@
 -- The test bench of the membership interface. The first node checks the overlay, crashes some
--- nodes, and checks it again. docs/reference/bench.md defines the metrics.
+-- nodes, and checks it again. docs/reference/layers.md defines the metrics.
 require "splay.base"
 local check, measure, proof = require "splay.check", require "splay.measure", require "splay.proof"
 local parallel, rpc = require "splay.parallel", require "splay.urpc"

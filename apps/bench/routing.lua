@@ -1,5 +1,5 @@
 -- The test bench of the routing interface. The first node lets random nodes look up keys, and
--- compares their answers. docs/reference/bench.md defines the metrics.
+-- compares their answers. docs/reference/layers.md defines the metrics.
 require "splay.base"
 local measure, messages = require "splay.measure", require "splay.messages"
 local parallel, proof, rpc = require "splay.parallel", require "splay.proof", require "splay.urpc"

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::support::{Outcome, Workspace, free_ports};
 
-const DOCUMENT: &str = include_str!("../../../../docs/reference/churn.md");
+const DOCUMENT: &str = include_str!("../../../../docs/reference/faults.md");
 
 /// Returns the language and text of each fenced block.
 fn blocks(document: &str) -> Vec<(&str, String)> {

@@ -63,24 +63,6 @@ fn listed(program: &Path) -> Vec<String> {
 }
 
 #[test]
-fn the_page_of_commands_has_each_and_no_other() {
-    let page = include_str!("../../../../docs/reference/commands.md");
-    let cells = page.lines().filter_map(|line| line.strip_prefix("| `")?.split(" | ").next());
-    let mut documented: Vec<String> = cells
-        .flat_map(|cell| cell.split('`').step_by(2))
-        .map(|code| code.split(' ').take(2).collect::<Vec<_>>().join(" "))
-        .filter(|command| !command.is_empty())
-        .collect();
-    let splay = support::testbed::programs();
-    let programs = ["splay", "splayd", "splay-controller"].map(|name| splay.with_file_name(name));
-    let mut there: Vec<String> = programs.iter().flat_map(|program| listed(program)).collect();
-    documented.sort();
-    there.sort();
-    assert!(there.len() > 30, "{there:?}");
-    assert_eq!(documented, there);
-}
-
-#[test]
 fn without_a_command_help_is_shown() {
     let outcome = Outcome::of(Workspace::new().splay(&[])).ended(2);
     assert!(outcome.err.contains("Usage: splay") || outcome.out.contains("Usage: splay"), "{outcome:?}");

@@ -17,7 +17,7 @@ Examples:
   splay bench routing chord          do the same for a bundled module
 
 Writes NAME-bench.lua and NAME-bench.toml next to the module, unless they already exist. See
-docs/reference/bench.md for the checks and metrics.
+docs/reference/layers.md for the checks and metrics.
 
 Exit status: 0 the module passed, 1 a check failed, 2 usage error, 3 the module can't be read,
 6 a file can't be written.";

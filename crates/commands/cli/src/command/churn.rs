@@ -34,12 +34,12 @@ A churn file is either a trace or a script. A trace has one line per node, with 
 and stop times in seconds (`g` marks a graceful stop, which allows a little time for `job.on_stop`):
   0 100 120 200
   50 75.5g
-A script has one rule per line (see docs/reference/churn.md for the full list):
+A script has one rule per line (see docs/reference/faults.md for the full list):
   at 30s join 10
   from 5m to 10m join 50% churn 20% per 1m
   at 15m leave 5 gracefully
   at 20m stop
-Fault rules for `splay sim --faults` use the same language (see docs/reference/faults.md):
+Fault rules for `splay sim --faults` use the same language:
   from 60s to 90s partition {1..5} from rest
 
 Exit status:
