@@ -493,11 +493,11 @@ fn the_guide_is_true() {
 
 #[test]
 #[ignore = "full tier: runs in real time"]
-fn the_reference_names_every_key() {
-    let reference = include_str!("../../../../docs/reference/submission.md");
+fn the_reference_names_every_key_that_differs_from_its_option() {
+    let reference = include_str!("../../../../docs/reference/jobs.md");
     for key in splay_protocol::submission::KEYS {
-        let row = format!("| `{}` | `--{}", key.name, key.flag);
-        assert!(reference.contains(&row), "{row}");
-        assert!(reference.contains(key.help.replace('|', "/").as_str()), "{}", key.help);
+        let differs = key.name.replace('_', "-") != key.flag || !key.old.is_empty();
+        let row = format!("| `{}` | `--{}` |", key.name, key.flag);
+        assert_eq!(reference.contains(&row), differs, "{row}");
     }
 }

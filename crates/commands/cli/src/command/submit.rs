@@ -52,9 +52,9 @@ You can also set options in a comment in the program, one `key value` per line:
   max_memory_bytes 8MB
   END SPLAY RESOURCES RESERVATION
   --]]
-In the comment and in the --config file, keys are option names with _ instead of -. The original
-SPLAY's keys work too. The file overrides the comment, and the command line overrides both. Unknown
-keys are errors. See docs/reference/submission.md for the full list.
+In the comment and in the --config file, most keys are option names with _ instead of -. See
+docs/reference/jobs.md for the others, and for the original SPLAY's keys. The file overrides the
+comment, and the command line overrides both. Unknown keys are errors.
 
 With --json, each line is an object: first {\"submitted\": ...}, then {\"event\": ...} for each event.
 --wait adds {\"line\": ...} for output, and finally {\"job\": ..., \"missing_results\": N,
