@@ -28,8 +28,8 @@ pub const STATUS_NOT_LOGGED_IN: u8 = 8;
 pub const STATUSES: &str = "\
 Exit status:
   0    all instances succeeded, or were stopped by --for
-  1    an instance failed (an error, a non-zero exit status or the memory limit), or a thread
-       died of an uncaught error, regardless of how its instance exited
+  1    a check was violated, an instance failed (an error, a non-zero exit status or the memory
+       limit), or a thread died of an uncaught error, regardless of how its instance exited
   2    usage error
   3    the application, churn or topology file is missing or unreadable
   4    the application isn't valid Lua, or the churn or topology file is invalid

@@ -62,8 +62,8 @@ immediately.
 
 Exit status:
   0    all instances succeeded, or were stopped by --for
-  1    an instance failed (an error, a non-zero exit status or the memory limit), or a thread
-       died of an uncaught error; with --seeds, in any of the runs
+  1    a check was violated, an instance failed (an error, a non-zero exit status or the memory
+       limit), or a thread died of an uncaught error; with --seeds, in any of the runs
   2    usage error
   3    the application or topology file is missing or unreadable
   4    the application isn't valid Lua, or the topology file is invalid

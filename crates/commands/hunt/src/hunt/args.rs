@@ -77,9 +77,21 @@ Exit status:
   70   a worker crashed (a bug in splay)
   130  interrupted before anything was found";
 
+/// `--latency` is shared with `splay sim`, but has a different default in a hunt.
+fn describe_random_latency(latency: clap::Arg) -> clap::Arg {
+    let correct = |help: Option<&clap::builder::StyledStr>| {
+        help.map(ToString::to_string)
+            .unwrap_or_default()
+            .replace("default: 20ms", "default: random in most runs")
+    };
+    let (short, long) = (correct(latency.get_help()), correct(latency.get_long_help()));
+    latency.help(short).long_help(long)
+}
+
 /// Search many simulated runs of an application for a violated check.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = SHORT_EXAMPLES, after_long_help = EXAMPLES)]
+#[command(mut_arg("latency", describe_random_latency))]
 pub struct HuntArgs {
     #[command(flatten)]
     pub world: WorldArgs,
