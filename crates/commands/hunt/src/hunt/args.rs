@@ -77,12 +77,10 @@ Exit status:
   70   a worker crashed (a bug in splay)
   130  interrupted before anything was found";
 
-/// `--latency` is shared with `splay sim`, but has a different default in a hunt.
+/// `--latency` is shared with `splay sim`, but without it a hunt varies the latency.
 fn describe_random_latency(latency: clap::Arg) -> clap::Arg {
     let correct = |help: Option<&clap::builder::StyledStr>| {
-        help.map(ToString::to_string)
-            .unwrap_or_default()
-            .replace("default: 20ms", "default: random in most runs")
+        help.map(ToString::to_string).unwrap_or_default().replace("20ms]", "20ms], but usually random")
     };
     let (short, long) = (correct(latency.get_help()), correct(latency.get_long_help()));
     latency.help(short).long_help(long)
