@@ -13,7 +13,6 @@
 
 mod function_text;
 pub mod lexer;
-pub mod lua53;
 pub mod operators;
 mod scope;
 

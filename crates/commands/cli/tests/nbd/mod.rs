@@ -4,6 +4,7 @@
 
 mod clients;
 mod rbd;
+mod scripts;
 
 use std::fs;
 use std::path::Path;

@@ -84,6 +84,70 @@ fn handlers_run_from_the_command_line() {
 }
 
 #[test]
+fn the_operator_sets_the_limits_of_handlers() {
+    let workspace = Workspace::new();
+    let script = "local s = ('x'):rep(1 << 20):rep(40)";
+    for (options, error) in
+        [(&[][..], "ENOMEM"), (&["--max-memory", "128M"], ""), (&["--max-steps", "1000"], "ETIME")]
+    {
+        let port = free_ports(1).to_string();
+        let _server = Server::start(&workspace, &[&["--port", &port], options].concat());
+        let outcome = Outcome::of(workspace.splay(&["objstore", "exec", "--port", &port, "o", script, ""]));
+        assert!(outcome.ended((!error.is_empty()).into()).err.contains(error), "{options:?}");
+    }
+    Outcome::of(workspace.splay(&["objstore", "serve", "--port", "1", "--max-memory", "5G"])).ended(2);
+}
+
+#[test]
+fn a_handler_does_the_same_in_every_process() {
+    let workspace = Workspace::new();
+    workspace.write(
+        "app.lua",
+        "local store = require('splay.objstore').open { max_steps = 2e6 }
+         local _, _, log = store:exec('o', [[
+           local t, list, comparisons = {}, {}, 0
+           for name, f in pairs(math) do t[f], t[{}], t[name] = name, name, name end
+           for key, name in pairs(t) do print(key, name, math.random(1000)) end
+           -- The first partition is so uneven that Lua randomizes its later pivots.
+           for i = 1, 2000 do list[i] = i % 1000 < 2 and 0 or math.random() end
+           table.sort(list, function(a, b) comparisons = comparisons + 1 return a < b end)
+           while true do print(comparisons, {}, collectgarbage 'count', #('x'):rep(9999)) end
+         ]], '')
+         print(table.concat(log, ' '), log.error)",
+    );
+    let run = || Outcome::of(workspace.splay(&["lua", "app.lua"])).ended(0).out;
+    let first = run();
+    assert!(first.ends_with("9999\ttoo many steps\n"), "{first}");
+    assert!(run() == first && run() == first);
+}
+
+#[test]
+fn a_ceph_client_finds_its_store_or_says_so() {
+    let workspace = Workspace::new();
+    let port = free_ports(1).to_string();
+    let _server = Server::start(&workspace, &["--port", &port]);
+    workspace.write("cluster.conf", &format!("[global]\nmon host = 127.0.0.1:{port}\n"));
+    workspace.write(
+        "client.lua",
+        "local cluster = require('rados').create()
+         cluster:conf_read_file()
+         assert(cluster:connect())
+         local pool = cluster:open_ioctx 'data'
+         print((pool:read('o', 4, 0)))
+         assert(pool:write('o', 'kept', 4, 0))",
+    );
+    let run = |configuration| {
+        let mut command = workspace.splay(&["lua", "client.lua"]);
+        command.env("CEPH_CONF", configuration);
+        Outcome::of(command)
+    };
+    assert_eq!(run("cluster.conf").ended(0).err, "");
+    assert_eq!(run("cluster.conf").ended(0).out, "kept\n");
+    assert!(run("missing.conf").ended(1).err.contains("CEPH_CONF: missing.conf: No such file"));
+    assert!(run("").ended(0).err.contains("lost when it exits"));
+}
+
+#[test]
 fn a_store_for_other_machines_asks_for_its_secret() {
     let workspace = Workspace::new();
     workspace.write("read.lua", "function size() return (cls.stat()) end cls.register(size)");

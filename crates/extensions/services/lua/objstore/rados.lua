@@ -59,6 +59,20 @@ end
 
 -- The store of clusters without an address, in the memory of this instance.
 local own
+local has_warned = false
+
+local function configured_path()
+  local path = os.getenv and os.getenv("CEPH_CONF")
+  return path ~= "" and path or nil
+end
+
+-- Programs written for Ceph rarely check whether they found their configuration.
+local function warn_of_memory()
+  if has_warned then return end
+  has_warned = true
+  io.stderr:write("rados: warning: mon_host isn't set, so objects are kept in this program's ",
+    "memory and lost when it exits; set it in ./ceph.conf or in the file named by CEPH_CONF\n")
+end
 
 --- Creates a client. Call `connect` to connect it to the cluster.
 ---
@@ -78,8 +92,8 @@ end
 function M.version() return 3, 0, 0 end
 
 --- Sets an option. Only two options have any effect: `mon_host` (the store's `ADDRESS:PORT`) and
---- `key` (the store's shared secret). If `mon_host` is not set, the client uses an in-memory store
---- in this instance.
+--- `key` (the store's shared secret). If `mon_host` is `memory`, the client uses an in-memory store
+--- in this instance. It does the same if `mon_host` isn't set, but prints a warning.
 ---
 --- `rados.create():conf_set("mon_host", "127.0.0.1:7480")  --> 0`
 ---@param option string
@@ -95,11 +109,11 @@ end
 --- `rados.create():conf_read_file("none")  --> nil, "none: No such file or directory"`
 ---
 --- Errors: `nil, "reason"` if the file cannot be read.
----@param path string? default `ceph.conf`
+---@param path string? defaults to the environment variable `CEPH_CONF`, or else `ceph.conf`
 ---@return integer? zero nil on error
 ---@return string? reason
 function Cluster:conf_read_file(path)
-  local file, reason = io.open(path or "ceph.conf")
+  local file, reason = io.open(path or configured_path() or "ceph.conf")
   if not file then return nil, reason end
   for line in file:lines() do
     local name, value = line:match("^%s*([%w_ -]-)%s*=%s*(.-)%s*$")
@@ -113,14 +127,24 @@ end
 ---
 --- `rados.create():connect()  --> 0`
 ---
---- Errors: `nil, "reason"` if `mon_host` is not of the form `ADDRESS:PORT`. Raises an error if the
---- client is already connected.
+--- Errors: `nil, "reason"` if `mon_host` is not of the form `ADDRESS:PORT`, or if it isn't set
+--- although `CEPH_CONF` is. Raises an error if the client is already connected.
 ---@return integer? zero nil on error
 ---@return string? reason
 function Cluster:connect()
   if self.store then error("already connected to cluster", 2) end
+  local path = configured_path()
+  if path and not self.options.mon_host then
+    local key = self.options.key
+    local _, reason = self:conf_read_file(path)
+    self.options.key = key or self.options.key
+    if not self.options.mon_host then
+      return nil, "CEPH_CONF: " .. (reason or path .. " doesn't set mon_host")
+    end
+  end
   local where = self.options.mon_host
-  if not where then
+  if not where then warn_of_memory() end
+  if not where or where == "memory" then
     own = own or objstore.open()
     self.store = own
     return 0

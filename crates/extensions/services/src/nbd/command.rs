@@ -39,7 +39,7 @@ address is in use or unavailable.";
 /// Serve a network block device written in Lua.
 ///
 /// Runs the same scripts as `nbdkit lua`, with the full io and os libraries. The server stays in the
-/// foreground and writes errors to standard error in nbdkit's format. See docs/reference/nbd.md for the
+/// foreground and writes errors to standard error in nbdkit's format. See docs/guide/nbd.md for the
 /// differences from nbdkit.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -79,6 +79,12 @@ pub struct NbdArgs {
     /// Write the process ID to this file once clients can connect.
     #[arg(short = 'P', long = "pidfile", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pidfile: Option<PathBuf>,
+    /// Run the script on this interpreter [default: 5.3, unless the script uses SPLAY's libraries or LuaJIT's functions].
+    #[arg(long, value_name = "VERSION", value_parser = ["5.3", "luajit"], hide_short_help = true)]
+    lua: Option<String>,
+    /// Stop when the parent process exits.
+    #[arg(long, hide_short_help = true)]
+    exit_with_parent: bool,
     /// Print what the script defines, and exit.
     #[arg(long)]
     dump_plugin: bool,
@@ -256,6 +262,7 @@ fn arguments(args: &NbdArgs, server: &ServerAddress) -> Vec<String> {
     ];
     options.extend(flags.iter().filter(|(_, on)| *on).map(|(name, _)| (*name).to_owned()));
     options.extend(args.parallel.map(|count| format!("parallel={count}")));
+    options.extend(args.lua.as_ref().map(|version| format!("lua={version}")));
     match args.tls {
         TlsMode::Off => {}
         TlsMode::On => options.push("tls=on".to_owned()),
@@ -321,6 +328,10 @@ fn status_of(mut child: Child) -> u8 {
 
 /// Serves until a signal, or until the command of `--run` ends.
 pub fn execute(args: NbdArgs) -> Result<ExitCode, Failure> {
+    if args.exit_with_parent {
+        rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
+            .map_err(|error| Failure::System { action: "watch the parent process", source: error.into() })?;
+    }
     let server = ServerAddress::choose(&args)?;
     let existed = server.path.as_ref().is_some_and(|path| path.symlink_metadata().is_ok());
     let config = InstanceConfig {

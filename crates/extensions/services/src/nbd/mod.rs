@@ -9,6 +9,7 @@
 mod binding;
 mod command;
 pub mod protocol;
+mod translate;
 
 use clap::Args;
 use splay_runtime::registry::{Extension, Part};
@@ -33,8 +34,12 @@ const PARTS: &[Part] = &[
     Part::methods("splay.nbd_client", &["splay.nbd"]),
     Part::hidden("splay.nbd_command"),
     Part::hidden("splay.nbd_connection"),
+    Part::hidden("splay.nbd_dialect"),
+    Part::hidden("splay.nbd_library"),
+    Part::hidden("splay.nbd_lua53"),
+    Part::hidden("splay.nbd_luajit"),
     Part::hidden("splay.nbd_memory"),
-    Part::hidden("splay.nbd_pack"),
+    Part::hidden("splay.nbd_operators"),
     Part::hidden("splay.nbd_script"),
     Part::hidden("splay.nbd_striped"),
 ];

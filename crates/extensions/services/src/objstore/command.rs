@@ -9,11 +9,13 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Args, Subcommand, ValueEnum, ValueHint};
+use splay_model::quantity;
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode, OutputStream};
 use splay_runtime::program::Program;
 use splay_runtime::signals::STATUS_INTERRUPTED;
 use splay_runtime::standalone::{ProgramOutput, run_program};
 
+use super::binding::MAX_MEMORY_BYTES;
 use crate::tls_options::{ClientCertificates, ServerCertificates};
 use crate::{Failure, STATUS_BROKEN, print_status};
 
@@ -122,6 +124,15 @@ struct ServeArgs {
     /// Limit the total size of all objects.
     #[arg(long, value_name = "BYTES")]
     max_bytes: Option<u64>,
+    /// Limit each handler's memory, such as 256M [default: 64M; at most 4G].
+    #[arg(long, value_name = "SIZE", value_parser = memory_limit)]
+    max_memory: Option<u64>,
+    /// Stop a handler after about this many instructions [default: 100 million].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    max_steps: Option<u64>,
+    /// Stop a handler after this many seconds [default: 5].
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..))]
+    max_seconds: Option<u32>,
     /// Show the handlers' log messages up to this level.
     #[arg(long, value_name = "LEVEL", default_value_t = 0)]
     log_level: u32,
@@ -162,7 +173,8 @@ struct ExecArgs {
 }
 
 /// Serves a store. Arguments: address, port, secret, folder of certificates, "verify" to require client
-/// certificates, folder, flush, bytes, level, compatibility, then name and script of each class.
+/// certificates, folder, flush, bytes, level, compatibility, the three limits of handlers,
+/// then name and script of each class.
 const SERVER: &str = r#"
 require "splay.base"
 local objstore = require "splay.objstore"
@@ -174,9 +186,10 @@ end
 local store, reason = objstore.open {
   directory = folder ~= "" and folder or nil, flush = flush, max_bytes = tonumber(bytes),
   log_level = tonumber(level), compat = compat,
+  max_memory = tonumber(arg[11]), max_steps = tonumber(arg[12]), max_seconds = tonumber(arg[13]),
 }
 if not store then fail(6, reason) end
-for i = 11, #arg, 2 do
+for i = 14, #arg, 2 do
   local ok, why = store:install(arg[i], arg[i + 1])
   if not ok then fail(4, why) end
 end
@@ -238,6 +251,14 @@ pub fn execute(args: ObjstoreArgs) -> Result<ExitCode, Failure> {
     }
 }
 
+fn memory_limit(text: &str) -> Result<u64, String> {
+    let (bytes, most) = (quantity::size(text)?, MAX_MEMORY_BYTES as u64);
+    if bytes > most {
+        return Err(format!("the limit can't exceed {}", quantity::size_text(most)));
+    }
+    Ok(bytes)
+}
+
 fn read(path: &Path) -> Result<String, Failure> {
     let bytes = std::fs::read(path).map_err(|source| Failure::Read { path: path.to_owned(), source })?;
     // Scripts are text; binary data fails when it is compiled.
@@ -291,7 +312,7 @@ fn serve(args: ServeArgs) -> Result<ExitCode, Failure> {
         Flush::Second => "second",
         Flush::Never => "never",
     };
-    let bytes = args.max_bytes.map_or_else(|| "-".to_owned(), |bytes| bytes.to_string());
+    let limit = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
     let compat = if args.compat_2013 { "2013" } else { "upstream" };
     let mut arguments = vec![
         args.host.to_string(),
@@ -301,9 +322,12 @@ fn serve(args: ServeArgs) -> Result<ExitCode, Failure> {
         if args.certificates.verify_peer { "verify" } else { "" }.to_owned(),
         folder.to_owned(),
         flush.to_owned(),
-        bytes,
+        limit(args.max_bytes),
         args.log_level.to_string(),
         compat.to_owned(),
+        limit(args.max_memory),
+        limit(args.max_steps),
+        limit(args.max_seconds.map(u64::from)),
     ];
     for path in &args.class {
         let script = read(path)?;

@@ -14,7 +14,6 @@
 
 mod binding;
 mod command;
-mod nested;
 pub mod objects;
 
 use clap::Args;

@@ -442,13 +442,28 @@ describe("scripts of nbdkit", function()
     } do
       expect((value(expression))).equal(result)
     end
-    expect((value("string.pack('d', 1)"))).matches("not supported")
+    expect((value("('>f'):pack(1)"))).equal("\63\128\0\0")
     expect((value("string.pack('b', 200)"))).matches("overflow")
     expect((value("string.unpack('<I4', 'abc')"))).matches("too short")
     expect((value("1 // 0"))).matches("attempt to perform 'n//0'")
     expect((value("1.5 & 1"))).matches("^x.lua:1: number has no integer representation")
     expect((value("{} // 1"))).matches("^x.lua:1: attempt to perform arithmetic on a table value")
-    expect((value("1 << 62 | 1"))).matches("more than 53 bits")
+    for _, expression in ipairs {
+      "1 << 62 | 1", "string.unpack('<i8', 'abcdefgh')", "2166136261 * 16777619 & 0xffffffff",
+      "(1 << 53) + 1", "-(1 << 53) - 1", "(1 << 32) * (1 << 32)",
+    } do
+      expect((value(expression))).matches("more than 53 bits")
+    end
+    for expression, result in pairs {
+      ["select(2, ('z'):unpack((('a'):rep(999) .. '\\0'):rep(9), 1500))"] = 2001,
+      ["(1 << 30) * (3 << 30)"] = 3 * 2^60, ["require('nbd_layout').sector(1 << 32)"] = 2^23,
+      ["loadstring('return 1 << 40')()"] = 2^40, ["'at ' .. (1 << 50)"] = "at 1125899906842624",
+      ["table.concat { 1 << 50 } == tostring(1 << 50) and #tostring(1 << 50)"] = 16,
+      ["('a'):match '^\\0*$' == nil"] = true, ["('a\\0\\1]'):gsub('[]\\0-\\1]', '.')"] = "a...",
+      ["('a\\0.'):find('\\0.', 1, true)"] = 2, ["string.match('a\\0b', '%\\0(.)')"] = "b",
+    } do
+      expect((value(expression))).equal(result)
+    end
   end)
 end)
 

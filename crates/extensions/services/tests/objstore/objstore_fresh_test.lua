@@ -31,7 +31,7 @@ end
 describe("operators on integers", function()
   it("have 64 bits", function()
     for expression, result in pairs {
-      ["(9007199254740991 & ~0xfff) % 2^32"] = "4294963200", ["1 << 45 >> 44"] = "2",
+      ["(9007199254740991 & ~0xfff) % 2^32"] = "4294963200.0", ["1 << 45 >> 44"] = "2",
       ["-1 >> 60"] = "15", ["0x500000001 | 0x10"] = "21474836497", ["2 ^ 33 ~ 1"] = "8589934593",
       ["5 & 0x7fffffffffffffff"] = "5", ["0xffffffffffffffff"] = "-1", ["'0x1F' & '12'"] = "12",
       ["7 // 2 + -7 // 2"] = "-1", ["1 << 64 | 1 << -1"] = "0",
@@ -43,7 +43,7 @@ describe("operators on integers", function()
   it("refuse what is no integer", function()
     for expression, reason in pairs {
       ["2 ^ 63 | 1"] = "no integer representation", ["1.5 & 1"] = "no integer representation",
-      ["nil | 1"] = "bitwise operation on a nil value", ["1 // 0"] = "attempt to perform 'n//0'",
+      ["nil | 1"] = "bitwise operation on a nil value", ["1 // 0"] = "attempt to divide by zero",
       ["{} // 1"] = "arithmetic on a table value",
     } do
       local value, why = ret("\nreturn " .. expression)
@@ -187,6 +187,10 @@ describe("the budget", function()
     pcall = "while true do pcall(error) end",
     ["pcall of a loop"] = "while true do pcall(function() while true do end end) end",
     ["nested pcall"] = "local function f() pcall(f) f() end f() while true do end",
+    move = "table.move({}, 1, 1 << 60, 2)",
+    ["rep of nothing"] = "(''):rep(1 << 60)",
+    ["false length"] = "table.remove(setmetatable({}, { __len = function() return 2^60 end }), 1)",
+    ["long pattern"] = "('a'):rep(2e5):match(('a'):rep(1e5) .. 'b')",
     goto_ = "::again:: goto again",
     find = "('a'):rep(60):find(('a*'):rep(30) .. 'b')",
     match = "('a'):rep(60):match(('a-'):rep(30) .. 'b')",
@@ -237,7 +241,8 @@ describe("the budget", function()
   }
   for name, body in pairs(endless) do
     it("ends " .. name, function()
-      local value = ret(body)
+      local value, why = ret(body)
+      expect(why ~= "took too long").is_true()
       -- A handler can reach the limit of its memory before that of its steps.
       expect(value == -62 or value == -12).is_true()
       expect((ret("return 3"))).equal(3)
@@ -304,14 +309,12 @@ describe("the budget", function()
 end)
 
 describe("strings", function()
-  -- Handlers have their own string matcher. Its results must equal those of LuaJIT.
   it("are matched as everywhere", function()
     local cases = {
       "('hello world'):find('o w')",
       "('hello'):find('l', 1, true)",
       "('a.b'):find('.', 2, true)",
       "('hello'):find('xyz')",
-      "('hello'):find('', 10)",
       "('hello'):find('', 6)",
       "('hello'):find('l', -2)",
       "('key = value'):match('^(%w+)%s*=%s*(%w+)$')",
@@ -360,6 +363,7 @@ describe("strings", function()
     end
     expect(out("for w, n in ('a=1, b=2'):gmatch('(%w)=(%d)') do say(w, n, '') end")).equal("a 1 "
       .. "b 2 ")
+    expect(out("say(('hello'):find('', 10))")).equal("nil")
     expect(out("for w in ('abc'):gmatch('') do say('x') end")).equal("xxxx")
   end)
 end)

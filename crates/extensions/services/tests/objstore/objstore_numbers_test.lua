@@ -18,27 +18,27 @@ describe("an expression", function()
     expect(table.concat(wrong, "\n")).equal("")
   end)
 
-  it("prints a whole float without a fraction", function()
+  it("prints a whole float with a fraction", function()
     expect(told "say(10 / 2, 2^40 .. '', table.concat { 1.0, 2.5 }, ('%s'):format(1e3), 1e15)")
-      .equal("5|1099511627776|12.5|1000|1e+15")
+      .equal("5.0|1099511627776.0|1.02.5|1000.0|1e+15")
   end)
 
   it("names its line in an error", function()
     for source, reason in pairs {
       ["1 % 0"] = "attempt to perform 'n%0'",
-      ["('%d'):format(0.5)"] = "bad argument #2 to 'format' (number has no integer representation)",
+      ["('%d'):format(0.5)"] = "bad argument #1 to 'format' (number has no integer representation)",
       ["('x'):rep({})"] = "bad argument #1 to 'rep' (number expected, got table)",
       ["math.sqrt(nil)"] = "bad argument #1 to 'sqrt' (number expected, got nil)",
       ["1.0 < nil"] = "attempt to compare number with nil",
-      ["1LL"] = "malformed number near '1LL'",
     } do
       local ret, _, log = handler.run(handler.new(), "\n\nlocal _ = " .. source)
       expect({ ret, log.error:match(":(%d+: .*)") }).same { -5, "3: " .. reason }
     end
   end)
 
-  it("is refused if only LuaJIT has its operator", function()
+  it("is refused if only LuaJIT has its syntax", function()
     expect(handler.ret(handler.new(), "local h = 1 << 52 h *= 3")).equal(-5)
+    expect(handler.ret(handler.new(), "return 1LL")).equal(-5)
   end)
 end)
 
@@ -48,7 +48,7 @@ describe("floats and wide integers", function()
       cls.write(4 / 2, 6 / 2, bl("abc"))
       cls.map_set_vals { [1 << 60] = "x" }
       say(cls.read(2.0, 1 << 60), cls.map_get_val(1 << 60), cls.log(1.0, 1 << 60, 2.0))
-    ]]).equal("abc|x|1152921504606846976 2")
+    ]]).equal("abc|x|1152921504606846976 2.0")
   end)
 
   it("are arguments of bit", function()
@@ -71,19 +71,13 @@ describe("floats and wide integers", function()
   end)
 end)
 
-describe("the translation", function()
-  it("adds no steps", function()
+describe("a step", function()
+  it("is about one instruction", function()
     for body, instructions in pairs { ["x = x + i"] = 2, ["t[i] = s:byte() * i"] = 6 } do
       local script = "local t, s, x = {}, 'a', 0 for i = 1, 10000 do " .. body .. " end"
       local store = objstore.open { max_steps = instructions * 10000 + 6000 }
       expect((store:exec("o", script, ""))).equal(0)
     end
-  end)
-
-  it("makes no loop free", function()
-    local script = "local x = 1 while true do x = - - - - - -x end"
-    local _, _, log = objstore.open { max_steps = 10000 }:exec("o", script, "")
-    expect(log.error).equal("too many steps")
   end)
 end)
 

@@ -155,6 +155,13 @@ fn own_file(directory: &Path, name: &str) -> Option<PathBuf> {
         .find(|file| lua_files::exists(&directory.join(file)))
 }
 
+/// The folder of a sandboxed program, and the file in it that contains one of its own modules.
+pub fn find_own_module(cx: &Ctx, name: &str) -> Option<(PathBuf, PathBuf)> {
+    let directory = cx.extension::<OwnModules>().directory.get()?.to_path_buf();
+    let file = own_file(&directory, name)?;
+    Some((directory, file))
+}
+
 /// Loads one of the program's own modules; messages name the file without the host's folders.
 fn load_own(stack: Stack, directory: &Path, file: &Path, module: &str) -> Result<(), String> {
     let source = lua_files::load(&directory.join(file), Some(module))
@@ -230,11 +237,9 @@ native! {
     /// `own(name) -> chunk`, nil if the program has no such module, or nil and an error.
     fn own(cx, stack) {
         let name = stack.check_bytes(1)?;
-        let files = cx.extension::<OwnModules>();
-        let Some(directory) = files.directory.get() else { return Ok(Return::Values(0)) };
-        let file = std::str::from_utf8(&name).ok().and_then(|name| own_file(directory, name));
-        let Some(file) = file else { return Ok(Return::Values(0)) };
-        if let Err(message) = load_own(stack, directory, &file, &String::from_utf8_lossy(&name)) {
+        let found = std::str::from_utf8(&name).ok().and_then(|name| find_own_module(cx, name));
+        let Some((directory, file)) = found else { return Ok(Return::Values(0)) };
+        if let Err(message) = load_own(stack, &directory, &file, &String::from_utf8_lossy(&name)) {
             stack.push_nil();
             stack.push_str(&message);
             return Ok(Return::Values(2));

@@ -225,9 +225,9 @@ end
 
 -- Other parts ------------------------------------------------------------------------------------
 
---- Loads an nbdkit Lua script and configures it as nbdkit would. These scripts are written for Lua
---- 5.3, so the loader supports the `//`, `&`, `|`, `~`, `<<` and `>>` operators; the NBD server
---- reference lists the remaining differences. Each script has its own globals.
+--- Loads an nbdkit Lua script and configures it as nbdkit would. The script runs on LuaJIT as
+--- part of your program, with its own globals. It can use Lua 5.3's operators, but its integers
+--- only have 53 bits; the guide to block devices lists the remaining differences.
 ---
 --- ```lua
 --- nbd.load("/no/such.lua")
@@ -242,7 +242,9 @@ end
 ---@return splay.nbd.Plugin? plugin nil if the script fails
 ---@return string? reason
 function M.load(path, parameters)
-  return require("splay.nbd_script").load(path, parameters)
+  local source, reason = require("splay.nbd_script").read(path)
+  if not source then return nil, reason end
+  return M.loadstring(source, path, parameters)
 end
 
 --- Works like `load`, but reads the script from a string.
@@ -266,7 +268,7 @@ end
 ---@return splay.nbd.Plugin? plugin nil if the script fails
 ---@return string? reason
 function M.loadstring(source, name, parameters)
-  return require("splay.nbd_script").loadstring(source, name, parameters)
+  return require("splay.nbd_script").load(require "splay.nbd_luajit", source, name, parameters)
 end
 
 --- Creates a sparse in-memory disk. Unwritten pages use no memory and read as zeroes.

@@ -3,6 +3,8 @@
 
 local nbd = require "splay.nbd"
 local events = require "splay.events"
+local dialect = require "splay.nbd_dialect"
+local scripts = require "splay.nbd_script"
 
 local M = {}
 
@@ -18,13 +20,33 @@ end
 
 -- The exit status for an error of `nbd.load`, as in `splay nbd --help`.
 local function status_of(reason)
-  if reason:find("^could not parse Lua script cannot ") then return 3 end
   return reason:find("^could not parse ") and 4 or 1
 end
 
-local function dump(plugin)
+-- Loads a script on the interpreter that `--lua` names, or else on the one that it needs.
+local function load_script(script, parameters, options)
+  local source, unreadable = scripts.read(script)
+  if not source then give_up(3, unreadable) end
+  local interpreter, plugin, reason
+  local why = not options.lua and dialect.why_luajit(source, script)
+  if not why and options.lua ~= "luajit" then
+    interpreter = require "splay.nbd_lua53"
+    plugin, reason = scripts.load(interpreter, source, script, parameters, options.dump)
+    why = not plugin and not options.lua and dialect.why_luajit_after(reason)
+  end
+  if why then complain("running on LuaJIT, not Lua 5.3, because " .. why .. " (see --lua)") end
+  if why or options.lua == "luajit" then
+    interpreter = require "splay.nbd_luajit"
+    plugin, reason = scripts.load(interpreter, source, script, parameters, options.dump)
+  end
+  if not plugin then give_up(status_of(reason), reason) end
+  return plugin, interpreter
+end
+
+local function dump(plugin, interpreter)
+  local print = interpreter.print
   print("name=lua")
-  print("lua_version=" .. jit.version .. ", with the operators of Lua 5.3")
+  print("lua_version=" .. interpreter.version)
   print("thread_model=" .. (plugin.parallel and "parallel" or "serialize_all_requests"))
   local names = {}
   for name, f in pairs(plugin) do
@@ -78,12 +100,12 @@ function M.run(arguments)
   local parameters = {}
   for i = 6, #arguments do parameters[i - 5] = arguments[i] end
   events.run(function()
-    local plugin, reason = nbd.load(script, parameters)
-    if not plugin then give_up(status_of(reason), reason) end
+    local plugin, interpreter = load_script(script, parameters, options)
     if options.dump then
-      dump(plugin)
+      dump(plugin, interpreter)
       os.exit(0)
     end
+    plugin.close = plugin.close or interpreter.close
     local settings = {
       readonly = options.readonly, parallel = tonumber(options.parallel), log = complain,
       ip = ip ~= "" and ip or nil,
@@ -92,8 +114,7 @@ function M.run(arguments)
       settings.tls = require("splay.certificates").of_server(folder, options.verify)
       settings.tls.required = options.tls == "require"
     end
-    local server
-    server, reason = nbd.serve(address, options.verbose and told(plugin) or plugin, settings)
+    local server, reason = nbd.serve(address, options.verbose and told(plugin) or plugin, settings)
     if not server then
       give_up(reason:find("%.pem") and 3 or 5, ("cannot serve at %s: %s"):format(address, reason))
     end

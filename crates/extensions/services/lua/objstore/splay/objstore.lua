@@ -1,7 +1,7 @@
 --- Provides an object store that can run code on the objects it holds (object classes). Each object
 --- has data, attributes, an ordered map with a header, and a version. A handler is a Lua function
 --- that runs inside the store as a transaction on a single object: either all of its changes take
---- effect or none do. See [Object classes](../objstore.md) for the functions available to handlers.
+--- effect or none do. The [guide](../../guide/objstore.md) lists what handlers can call.
 ---
 --- ```lua
 --- local store = objstore.open()
@@ -34,8 +34,8 @@ local M = {}
 ---@field max_bytes integer? maximum total size of all objects, or of the on-disk log; unlimited by
 --- default
 ---@field max_object_bytes integer? maximum size of an object's data, default 128 MiB
----@field max_steps integer? approximate instruction limit for a handler, default 10 million
----@field max_memory integer? memory limit for a handler in bytes, default 16 MiB
+---@field max_steps integer? approximate instruction limit for a handler, default 100 million
+---@field max_memory integer? memory limit for a handler in bytes, default 64 MiB
 ---@field max_seconds number? time limit for a handler in seconds, default 5
 ---@field compat "upstream"|"2013"|nil with "2013", calling an unregistered function returns
 --- -EOPNOTSUPP, as originally documented, instead of -EIO
@@ -135,7 +135,7 @@ end
 --- ```lua
 --- store:install("greeter", "function hello() return 1 end cls.register(hello)")  --> true
 --- store:exec("anything", "greeter", "hello")  --> 1, "", {}
---- store:install("greeter", "x x")  --> nil, "greeter:1: '=' expected near 'x'", 22
+--- store:install("greeter", "x x")  --> nil, "greeter:1: syntax error near 'x'", 22
 --- ```
 ---
 --- Errors: `nil, "reason", 22` if the script is not valid Lua or the name is invalid.

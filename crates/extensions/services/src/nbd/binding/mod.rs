@@ -4,6 +4,7 @@
 
 mod busy_polling;
 mod connection;
+mod scripts;
 
 use std::cell::Cell;
 use std::ffi::{CStr, c_int};
@@ -43,7 +44,8 @@ fn open(cx: &Ctx, stack: Stack) {
     );
     stack.set_field(-2, c"__index");
     cx.extension::<SessionLibrary>().metatable.set(stack.store());
-    function_table(stack, &[(c"session", session), (c"lua53", lua53)]);
+    function_table(stack, &[(c"session", session)]);
+    stack.add_functions(&scripts::FUNCTIONS);
 }
 
 /// Registry reference of the metatable.
@@ -306,15 +308,5 @@ native! {
     fn close(cx, stack) {
         this(stack)?.close(cx);
         Ok(Return::Values(0))
-    }
-
-    /// `lua53(source) -> source, changed`: replaces Lua 5.3's operators by calls of the functions named in
-    /// [`splay_compat::lua53`].
-    fn lua53(cx, stack) {
-        let source = &*stack.check_bytes(1)?;
-        let prepared = splay_compat::lua53::rewrite(source, splay_compat::lua53::Scope::Bits);
-        stack.push_bytes(&prepared);
-        stack.push_bool(matches!(prepared, std::borrow::Cow::Owned(_)));
-        Ok(Return::Values(2))
     }
 }

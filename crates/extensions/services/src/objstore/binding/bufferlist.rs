@@ -1,187 +1,134 @@
-//! The type `bufferlist` of object classes: bytes that grow. They lie in the nested state's own memory, which
-//! counts and frees them.
+//! The type `bufferlist` of object classes: bytes that grow.
+//!
+//! A list keeps its bytes in a second userdata, so the garbage collector counts and frees them. Bytes never change once
+//! they're written, and a list that outgrows its block moves to a new one.
 
 use std::ffi::CStr;
+use std::ptr;
 
-use splay_runtime::vm::{LuaType, NativeError, REGISTRY, Return, Stack};
-
-use crate::objstore::nested::Meter;
-use crate::objstore::nested::nested;
+use splay_lua53::sandbox::charge;
+use splay_lua53::{NativeResult, REGISTRY, Stack, native53};
+use splay_runtime::vm::NativeError;
 
 /// Name of the metatable in the registry.
 const TYPE: &CStr = c"ClsLua.Bufferlist";
 
-/// Address that marks a bufferlist.
-static MARK: u8 = 0;
-
+#[derive(Clone, Copy)]
 struct BufferList {
-    mark: *const u8,
     block: *mut u8,
     length: usize,
     capacity: usize,
 }
 
-impl BufferList {
-    fn bytes(&self) -> &[u8] {
-        match self.length {
-            0 => &[],
-            // SAFETY: the block holds so many bytes that were written.
-            length => unsafe { std::slice::from_raw_parts(self.block, length) },
-        }
-    }
+fn check(stack: Stack, index: i32) -> Result<*mut BufferList, NativeError> {
+    let list = stack.userdata(index, TYPE);
+    if list.is_null() { Err(stack.wrong_type(index, "ClsLua.Bufferlist")) } else { Ok(list.cast()) }
 }
 
-fn at<'a>(stack: Stack<'a>, index: i32) -> Option<&'a mut BufferList> {
-    let list = stack.object::<BufferList>(index)?;
-    // SAFETY: a full userdata of this size; the mark says whether it is one of ours. It is used only
-    // while the value is on the stack, and by one native at a time.
-    unsafe { ((*list).mark == &raw const MARK).then(|| &mut *list) }
-}
-
-fn check<'a>(stack: Stack<'a>, index: i32) -> Result<&'a mut BufferList, NativeError> {
-    at(stack, index).ok_or_else(|| stack.wrong_type(index, "ClsLua.Bufferlist"))
-}
-
-/// The bytes of a bufferlist argument. Valid while the value stays on the stack and is not changed.
+/// The bytes of a bufferlist argument. Pushes their block, which keeps them valid even if a finalizer appends to the list.
 pub(super) fn check_bytes<'a>(stack: Stack<'a>, index: i32) -> Result<&'a [u8], NativeError> {
     let list = check(stack, index)?;
-    Ok(list.bytes())
-}
-
-/// The bytes of a bufferlist, if the value is one.
-pub(super) fn bytes<'a>(stack: Stack<'a>, index: i32) -> Option<&'a [u8]> {
-    let list = at(stack, index)?;
-    Some(list.bytes())
+    stack.user_value(index);
+    // SAFETY: only `push` gives a userdata this metatable, and the block's first `length` bytes have been written.
+    Ok(unsafe { std::slice::from_raw_parts((*list).block, (*list).length) })
 }
 
 /// Pushes a new bufferlist with the bytes of `first` and `second`.
-pub(super) fn push(meter: &Meter, stack: Stack, first: &[u8], second: &[u8]) -> Result<(), NativeError> {
+pub(super) fn push(stack: Stack, first: &[u8], second: &[u8]) {
     let list = stack.new_userdata(size_of::<BufferList>()).cast::<BufferList>();
-    let empty = BufferList { mark: &raw const MARK, block: std::ptr::null_mut(), length: 0, capacity: 0 };
-    // SAFETY: a fresh userdata of this size; nothing reads it before it is filled.
-    unsafe { list.write(empty) };
-    stack.field(REGISTRY, TYPE);
-    stack.set_metatable(-2);
-    // SAFETY: just made.
-    let list = unsafe { &mut *list };
-    append(meter, stack, list, first, first.len() + second.len())?;
-    append(meter, stack, list, second, second.len())
+    let length = first.len() + second.len();
+    let block = stack.new_userdata(length).cast::<u8>();
+    // SAFETY: both userdata are new, and large enough.
+    unsafe {
+        ptr::copy_nonoverlapping(first.as_ptr(), block, first.len());
+        ptr::copy_nonoverlapping(second.as_ptr(), block.add(first.len()), second.len());
+        list.write(BufferList { block, length, capacity: length });
+    }
+    stack.set_user_value(-2);
+    stack.set_metatable(TYPE);
 }
 
-/// Appends bytes, with room for as many as are expected.
-fn append(
-    meter: &Meter,
-    stack: Stack,
-    list: &mut BufferList,
-    bytes: &[u8],
-    expected: usize,
-) -> Result<(), NativeError> {
-    let needed = list.length + expected.max(bytes.len());
-    if needed > list.capacity {
-        let capacity = if list.capacity == 0 { needed } else { needed.max(2 * list.capacity) };
-        // SAFETY: the block is the list's own, of that capacity.
-        list.block = unsafe { meter.reallocate(stack, list.block, list.capacity, capacity)? };
-        list.capacity = capacity;
-    }
-    if !bytes.is_empty() {
-        // SAFETY: there is room; `bytes` is no part of this list's block, which has just been moved or
-        // is written behind its end.
-        unsafe { std::ptr::copy(bytes.as_ptr(), list.block.add(list.length), bytes.len()) };
-        list.length += bytes.len();
-    }
-    Ok(())
+fn operands<'a>(stack: Stack<'a>) -> Result<(&'a [u8], &'a [u8]), NativeError> {
+    Ok((check_bytes(stack, 1)?, check_bytes(stack, 2)?))
 }
 
-nested! {
+fn compare(stack: Stack, holds: fn(&[u8], &[u8]) -> bool) -> NativeResult {
+    let (a, b) = operands(stack)?;
+    charge(a.len().min(b.len()) / 64);
+    stack.push_bool(holds(a, b));
+    Ok(1)
+}
+
+native53! {
     /// `bufferlist.new() -> bufferlist`, empty.
-    fn new(meter, stack) {
-        push(meter, stack, &[], &[])?;
-        Ok(Return::Values(1))
+    fn new(stack) {
+        push(stack, &[], &[]);
+        Ok(1)
     }
 
     /// `list:str() -> string`
-    fn str(meter, stack) {
+    fn str(stack) {
         stack.push_bytes(check_bytes(stack, 1)?);
-        Ok(Return::Values(1))
+        Ok(1)
     }
 
     /// `list:append(string)`
-    fn append_string(meter, stack) {
+    fn append(stack) {
         let list = check(stack, 1)?;
-        if stack.kind(2) != LuaType::String {
-            return Err(stack.wrong_type(2, "string"));
+        stack.check_type(2, "string")?;
+        let bytes = stack.check_bytes(2)?;
+        // SAFETY: the list is on the stack, and is unchanged between each check of its capacity and the copy.
+        unsafe {
+            let old = *list;
+            let length = old.length + bytes.len();
+            if length > old.capacity {
+                let capacity = length.max(2 * old.capacity);
+                let block = stack.new_userdata(capacity).cast::<u8>();
+                if (*list).length != old.length {
+                    return Err("a finalizer changed the bufferlist during `append`".into());
+                }
+                ptr::copy_nonoverlapping(old.block, block, old.length);
+                *list = BufferList { block, capacity, ..old };
+                stack.set_user_value(1);
+            }
+            ptr::copy_nonoverlapping(bytes.as_ptr(), (*list).block.add(old.length), bytes.len());
+            (*list).length = length;
         }
-        let bytes = &*stack.check_bytes(2)?;
-        append(meter, stack, list, bytes, bytes.len())?;
-        Ok(Return::Values(0))
+        Ok(0)
     }
 
     /// `#list`, `list:length()`
-    fn length(meter, stack) {
-        stack.push_int(check(stack, 1)?.length as i64);
-        Ok(Return::Values(1))
+    fn length(stack) {
+        stack.push_int(check_bytes(stack, 1)?.len() as i64);
+        Ok(1)
     }
 
-    fn equal(meter, stack) {
-        let (a, b) = (check_bytes(stack, 1)?, check_bytes(stack, 2)?);
-        meter.charge(a.len().min(b.len()) / 64)?;
-        stack.push_bool(a == b);
-        Ok(Return::Values(1))
-    }
-
-    fn less(meter, stack) {
-        let (a, b) = (check_bytes(stack, 1)?, check_bytes(stack, 2)?);
-        meter.charge(a.len().min(b.len()) / 64)?;
-        stack.push_bool(a < b);
-        Ok(Return::Values(1))
-    }
-
-    fn less_or_equal(meter, stack) {
-        let (a, b) = (check_bytes(stack, 1)?, check_bytes(stack, 2)?);
-        meter.charge(a.len().min(b.len()) / 64)?;
-        stack.push_bool(a <= b);
-        Ok(Return::Values(1))
-    }
+    fn equal(stack) { compare(stack, |a, b| a == b) }
+    fn less(stack) { compare(stack, |a, b| a < b) }
+    fn less_or_equal(stack) { compare(stack, |a, b| a <= b) }
 
     /// `a .. b`: a new list.
-    fn concatenate(meter, stack) {
-        let (a, b) = (check_bytes(stack, 1)?, check_bytes(stack, 2)?);
-        push(meter, stack, a, b)?;
-        Ok(Return::Values(1))
-    }
-
-    fn show(meter, stack) {
-        let list = check(stack, 1)?;
-        stack.push_str(&format!("ClsLua.Bufferlist: {:p}", list));
-        Ok(Return::Values(1))
-    }
-
-    fn collect(meter, stack) {
-        let list = check(stack, 1)?;
-        let (block, capacity) = (list.block, list.capacity);
-        (list.block, list.length, list.capacity) = (std::ptr::null_mut(), 0, 0);
-        if !block.is_null() {
-            // SAFETY: the block was the list's own, and the list has forgotten it.
-            unsafe { meter.reallocate(stack, block, capacity, 0)? };
-        }
-        Ok(Return::Values(0))
+    fn concatenate(stack) {
+        let (a, b) = operands(stack)?;
+        push(stack, a, b);
+        Ok(1)
     }
 }
 
 /// Adds the global `bufferlist`.
 pub(super) fn add(stack: Stack) {
-    stack.new_table(0, 9);
+    stack.new_table(0, 7);
     stack.add_functions(&[
         (c"__len", length),
         (c"__eq", equal),
         (c"__lt", less),
         (c"__le", less_or_equal),
         (c"__concat", concatenate),
-        (c"__tostring", show),
-        (c"__gc", collect),
     ]);
+    stack.push_bytes(TYPE.to_bytes());
+    stack.set_field(-2, c"__name");
     stack.new_table(0, 3);
-    stack.add_functions(&[(c"str", str), (c"append", append_string), (c"length", length)]);
+    stack.add_functions(&[(c"str", str), (c"append", append), (c"length", length)]);
     stack.set_field(-2, c"__index");
     stack.set_field(REGISTRY, TYPE);
     stack.new_table(0, 1);

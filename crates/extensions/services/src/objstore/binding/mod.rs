@@ -13,13 +13,14 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use rustc_hash::FxHashMap;
+use splay_lua53::sandbox::Budget;
+use splay_runtime::host::InstanceMode;
 use splay_runtime::native;
 use splay_runtime::natives::function_table;
 use splay_runtime::vm::{Ctx, NativeError, NativeModule, NativeResult, Return, Stack, State, finalise};
 
 use self::disk_quota::{StoreFolder, StoreQuota};
-use self::handler::{HandlerCall, HandlerLimits, HandlerOutcome, Script};
-use crate::objstore::nested::MAX_MEMORY_BYTES;
+use self::handler::{HandlerCall, HandlerOutcome, Script};
 use crate::objstore::objects::request::Request;
 use crate::objstore::objects::{
     Applied, ApplyError, Bounded, Errno, Flush, Limits, PreparedTransaction, Store,
@@ -51,6 +52,12 @@ pub const MODULE: NativeModule = NativeModule {
         stack.add_functions(&operations::FUNCTIONS);
     },
 };
+
+/// Enough to loop over every byte of a 4 MiB object, Ceph's usual size, and to hold several copies of it.
+const DEFAULT_BUDGET: Budget = Budget { steps: 100_000_000, memory_bytes: 64 << 20, deadline: None };
+
+/// The highest limit on a handler's memory.
+pub const MAX_MEMORY_BYTES: usize = 4 << 30;
 
 /// Most bytes of compiled scripts in the cache.
 const CACHE_BYTES: usize = 4 << 20;
@@ -186,7 +193,7 @@ fn call(
     opened: &OpenStore,
     oid: &[u8],
     what: [&[u8]; 3],
-) -> Result<HandlerOutcome, String> {
+) -> HandlerOutcome {
     let [class, method, input] = what;
     let request;
     let script;
@@ -197,11 +204,11 @@ fn call(
             b"eval_json" => Request::from_json(input),
             b"eval_bufferlist" => Request::from_bufferlist(input),
             b"eval" => Request::from_msgpack(input),
-            _ => return Ok(failed(Errno::EOPNOTSUPP, "no such method of the class lua".to_owned())),
+            _ => return failed(Errno::EOPNOTSUPP, "no such method of the class lua".to_owned()),
         };
         request = match read {
             Ok(request) => request,
-            Err(error) => return Ok(failed(Errno::EINVAL, error.to_string())),
+            Err(error) => return failed(Errno::EINVAL, error.to_string()),
         };
         script = store_object.scripts.borrow_mut().get(&request.script);
         (handler, input) = (&request.handler, &request.input);
@@ -209,7 +216,7 @@ fn call(
         let installed = store_object.classes.borrow().get(class).cloned();
         let Some(installed) = installed else {
             let name = String::from_utf8_lossy(class);
-            return Ok(failed(Errno::EOPNOTSUPP, format!("no class `{name}`")));
+            return failed(Errno::EOPNOTSUPP, format!("no class `{name}`"));
         };
         // A function that is not registered is no method.
         unregistered = Errno::EOPNOTSUPP;
@@ -223,13 +230,13 @@ fn call(
     };
     let time =
         if virtual_time { store_object.time.get().max(VIRTUAL_DEADLINE) } else { store_object.time.get() };
-    let limits = HandlerLimits {
+    let budget = Budget {
         steps: store_object.steps.get(),
         memory_bytes: store_object.memory_bytes.get(),
         deadline: Instant::now().checked_add(time),
     };
     let transaction = opened.store.begin(oid, wall);
-    handler::run(transaction, HandlerCall { script: &script, handler, input, unregistered }, limits)
+    handler::run(transaction, HandlerCall { script: &script, handler, input, unregistered }, budget)
 }
 
 /// Commits a draft. Returns the version, and the changes if `ship` is set.
@@ -253,9 +260,10 @@ pub fn class_globals() -> Result<String, Failure> {
     let script = Script::new("names", script.as_bytes());
     let store = Store::memory(Limits::default(), Rc::new(Bounded::new(u64::MAX)));
     let call = HandlerCall { script: &script, handler: b"tell__names", input: b"", unregistered: Errno::EIO };
-    let limits = HandlerLimits { steps: 10_000_000, memory_bytes: 16 << 20, deadline: None };
-    let outcome = handler::run(store.begin(b"names", Duration::ZERO), call, limits);
-    let outcome = outcome.map_err(|message| Failure::Own { status: STATUS_BROKEN, message })?;
+    let outcome = handler::run(store.begin(b"names", Duration::ZERO), call, DEFAULT_BUDGET);
+    if let Some(message) = outcome.error {
+        return Err(Failure::Own { status: STATUS_BROKEN, message });
+    }
     let names = String::from_utf8_lossy(&outcome.output).into_owned();
     Ok(names.lines().filter(|name| *name != "tell__names").map(|name| format!("{name}\n")).collect())
 }
@@ -282,10 +290,13 @@ native! {
             limits.max_object_bytes = (bytes as u64).min(1 << 30);
             limits.max_transaction_bytes = limits.max_object_bytes.max(limits.max_transaction_bytes);
         }
-        let steps = amount(stack, 1, c"max_steps")?.unwrap_or(10e6) as u64;
-        let memory_bytes = amount(stack, 1, c"max_memory")?.unwrap_or(16_777_216.0) as usize;
-        if memory_bytes == 0 || memory_bytes > MAX_MEMORY_BYTES {
-            return Err(format!("max_memory: from 1 to {MAX_MEMORY_BYTES} bytes are possible").into());
+        let steps = amount(stack, 1, c"max_steps")?.map_or(DEFAULT_BUDGET.steps, |steps| steps as u64);
+        let memory_bytes = amount(stack, 1, c"max_memory")?.map_or(DEFAULT_BUDGET.memory_bytes, |bytes| bytes as usize);
+        // A handler's memory doesn't count towards its instance's limit, so a sandboxed program can't raise it.
+        let is_sandboxed = matches!(cx.mode(), InstanceMode::Sandboxed(_));
+        let most = if is_sandboxed { DEFAULT_BUDGET.memory_bytes } else { MAX_MEMORY_BYTES };
+        if memory_bytes == 0 || memory_bytes > most {
+            return Err(format!("max_memory: from 1 to {most} bytes are possible").into());
         }
         let time = amount(stack, 1, c"max_seconds")?.unwrap_or(5.0);
         let time = Duration::try_from_secs_f64(time).map_err(|_| "max_seconds: too many")?;
@@ -362,7 +373,7 @@ native! {
         let (oid, class) = (&*stack.check_bytes(2)?, &*stack.check_bytes(3)?);
         let (method, input) = (&*stack.check_bytes(4)?, &*stack.check_bytes(5)?);
         let ship = stack.truth(6);
-        let mut outcome = call(cx, &store_object, &opened, oid, [class, method, input])?;
+        let mut outcome = call(cx, &store_object, &opened, oid, [class, method, input]);
         let mut changes = None;
         if let Some(draft) = outcome.draft.take() {
             match commit(cx, &mut opened, draft, ship) {
@@ -418,12 +429,12 @@ native! {
             return Ok(Return::Values(1));
         }
         let source = &*stack.check_bytes(3)?;
-        let shown = String::from_utf8_lossy(name);
-        let chunk = crate::objstore::nested::Chunk::new(source);
-        if let Err(message) = splay_runtime::vm::compile_in_new_state(&format!("={shown}"), &chunk.text) {
-            return refuse(stack, &message, Errno::EINVAL);
+        let script = Rc::new(Script::new(&String::from_utf8_lossy(name), source));
+        match script.compile(DEFAULT_BUDGET) {
+            Ok(Ok(_)) => {}
+            Ok(Err(message)) => return refuse(stack, message, Errno::EINVAL),
+            Err(spent) => return refuse(stack, spent.text(), Errno::EINVAL),
         }
-        let script = Rc::new(Script::new(&shown, source));
         store_object.classes.borrow_mut().insert(name.to_vec(), script);
         stack.push_bool(true);
         Ok(Return::Values(1))

@@ -3,11 +3,12 @@
 
 use std::ffi::CStr;
 
-use splay_runtime::vm::{LuaType, NativeError, NativeFunction, REGISTRY, Return, Stack};
+use splay_lua53::sandbox::charge;
+use splay_lua53::{NativeFunction, REGISTRY, Stack, native53};
+use splay_runtime::vm::{LuaType, NativeError};
 
 use super::bufferlist;
-use super::handler::{HandlerRun, LogLine};
-use crate::objstore::nested::{Meter, Number, nested, unbox};
+use super::handler::{LogLine, running};
 use crate::objstore::objects::Errno;
 
 /// Level of a line that was logged without one.
@@ -57,42 +58,30 @@ const ERRORS: [&str; 37] = [
     "ENOTSUPP",
 ];
 
-fn run(meter: &Meter) -> &HandlerRun<'_> {
-    // SAFETY: objclass is part of states that run for a `HandlerRun` alone.
-    unsafe { meter.host::<HandlerRun<'_>>() }
-}
-
 /// Raises an error of the store.
-fn fail(meter: &Meter, stack: Stack, errno: Errno) -> NativeError {
-    meter.numbered_error(stack, errno.0, &errno.message())
+fn fail(stack: Stack, errno: Errno) -> NativeError {
+    running(stack).numbered_error(stack, errno, &errno.message())
 }
 
 /// Returns the results of a call, or raises its error.
-fn outcome<T>(meter: &Meter, stack: Stack, result: Result<T, Errno>) -> Result<T, NativeError> {
-    result.map_err(|errno| fail(meter, stack, errno))
-}
-
-fn check_integer(stack: Stack, index: i32) -> Result<i64, NativeError> {
-    let number = Number::parsed_at(stack, index).ok_or_else(|| stack.wrong_type(index, "number"))?;
-    number
-        .integer()
-        .ok_or_else(|| NativeError::Argument(index, "number has no integer representation".to_owned()))
+fn outcome<T>(stack: Stack, result: Result<T, Errno>) -> Result<T, NativeError> {
+    result.map_err(|errno| fail(stack, errno))
 }
 
 /// Reads a number of entries; a negative number means all, as in RADOS.
 fn check_count(stack: Stack, index: i32) -> Result<usize, NativeError> {
-    Ok(usize::try_from(check_integer(stack, index)?).unwrap_or(usize::MAX))
+    Ok(usize::try_from(stack.check_integer(index)?).unwrap_or(usize::MAX))
 }
 
-/// Charges the meter for copied bytes.
-fn copied(meter: &Meter, bytes: usize) -> Result<(), NativeError> {
-    meter.charge(bytes / 16)
+/// Charges for copied bytes.
+fn copied(bytes: usize) {
+    charge(bytes / 16);
 }
 
-nested! {
+native53! {
     /// `register(f)` allows clients to call a function.
-    fn register(meter, stack) {
-        stack.check_function(1)?;
+    fn register(stack) {
+        stack.check_type(1, "function")?;
         stack.field(REGISTRY, REGISTERED);
         stack.push_value(1);
         stack.raw_get(-2);
@@ -103,14 +92,14 @@ nested! {
         stack.push_value(1);
         stack.push_bool(true);
         stack.raw_set(-3);
-        Ok(Return::Values(0))
+        Ok(0)
     }
 
     /// `log([level,] ...) -> line`
-    fn log(meter, stack) {
+    fn log(stack) {
         let count = stack.top();
         if count == 0 {
-            return Ok(Return::Values(0));
+            return Ok(0);
         }
         let level = match stack.number(1) {
             Some(level) if count > 1 && level >= 0.0 => Some(level as i64),
@@ -124,9 +113,10 @@ nested! {
             }
             match stack.kind(index) {
                 LuaType::Boolean => text.extend_from_slice(if stack.truth(index) { b"true" } else { b"false" }),
-                _ => match stack.bytes(index).as_deref() {
+                _ => match stack.bytes(index) {
                     Some(bytes) => {
-                        copied(meter, bytes.len())?;
+                        copied(bytes.len());
+                        running(stack).check_memory(text.len() + bytes.len());
                         text.extend_from_slice(bytes);
                     }
                     None => text.extend_from_slice(stack.type_name(index).as_bytes()),
@@ -134,235 +124,271 @@ nested! {
             }
         }
         stack.push_bytes(&text);
-        run(meter).log(meter, LogLine { level: level.unwrap_or(DEFAULT_LEVEL), text })?;
-        Ok(Return::Values(1))
+        running(stack).log(LogLine { level: level.unwrap_or(DEFAULT_LEVEL), text });
+        Ok(1)
+    }
+
+    /// `print(...)` logs a line, with tabs between the values.
+    fn print(stack) {
+        let mut text = Vec::new();
+        for index in 1..=stack.top() {
+            if index > 1 {
+                text.push(b'\t');
+            }
+            stack.push_display(index);
+            let shown = stack.check_bytes(-1)?;
+            copied(shown.len());
+            running(stack).check_memory(text.len() + shown.len());
+            text.extend_from_slice(shown);
+            stack.pop(1);
+        }
+        running(stack).log(LogLine { level: DEFAULT_LEVEL, text });
+        Ok(0)
+    }
+
+    /// `pcall(f, ...)`: as Lua's, but an error of the store returns `false`, a negative number and the message.
+    fn pcall(stack) {
+        if stack.top() == 0 {
+            return Err(NativeError::Argument(1, "value expected".to_owned()));
+        }
+        running(stack).take_numbered_error();
+        stack.push_bool(true);
+        stack.insert(1);
+        if !stack.protected_call(stack.top() - 2) {
+            stack.push_bool(false);
+            stack.replace(1);
+            if let Some(errno) = running(stack).take_numbered_error() {
+                stack.push_int(-i64::from(errno.0));
+                stack.insert(2);
+            }
+        }
+        Ok(stack.top())
     }
 
     /// `create([exclusive])`
-    fn create(meter, stack) {
-        let result = run(meter).transaction().create(stack.truth(1));
-        outcome(meter, stack, result)?;
-        Ok(Return::Values(0))
+    fn create(stack) {
+        let result = running(stack).transaction()?.create(stack.truth(1));
+        outcome(stack, result)?;
+        Ok(0)
     }
 
     /// `remove()`
-    fn remove(meter, stack) {
-        let result = run(meter).transaction().remove();
-        outcome(meter, stack, result)?;
-        Ok(Return::Values(0))
+    fn remove(stack) {
+        let result = running(stack).transaction()?.remove();
+        outcome(stack, result)?;
+        Ok(0)
     }
 
     /// `stat() -> size, mtime`
-    fn stat(meter, stack) {
-        let result = run(meter).transaction().stat();
-        let (size, mtime) = outcome(meter, stack, result)?;
+    fn stat(stack) {
+        let result = running(stack).transaction()?.stat();
+        let (size, mtime) = outcome(stack, result)?;
         stack.push_int(size as i64);
         stack.push_int(mtime.as_secs() as i64);
-        Ok(Return::Values(2))
+        Ok(2)
     }
 
     /// `read(offset, length) -> bufferlist`
-    fn read(meter, stack) {
-        let (offset, length) = (check_integer(stack, 1)?, check_integer(stack, 2)?);
-        let transaction = run(meter).transaction();
+    fn read(stack) {
+        let (offset, length) = (stack.check_integer(1)?, stack.check_integer(2)?);
+        let transaction = running(stack).transaction()?;
         let size = transaction.stat().map_or(0, |(size, _)| size);
         let left = size.saturating_sub(u64::try_from(offset).unwrap_or(0)) as usize;
         let expected = if length == 0 { left } else { left.min(usize::try_from(length).unwrap_or(0)) };
-        if expected > meter.memory_bytes() {
-            return Err(meter.out_of_memory());
-        }
-        copied(meter, expected)?;
+        running(stack).check_memory(expected);
+        copied(expected);
         let result = transaction.read(offset, length);
         drop(transaction);
-        let bytes = outcome(meter, stack, result)?;
-        bufferlist::push(meter, stack, &bytes, &[])?;
-        Ok(Return::Values(1))
+        let bytes = outcome(stack, result)?;
+        bufferlist::push(stack, &bytes, &[]);
+        Ok(1)
     }
 
     /// `write(offset, length, bufferlist)`
-    fn write(meter, stack) {
-        let (offset, length) = (check_integer(stack, 1)?, check_integer(stack, 2)?);
+    fn write(stack) {
+        let (offset, length) = (stack.check_integer(1)?, stack.check_integer(2)?);
         let bytes = bufferlist::check_bytes(stack, 3)?;
         if length != bytes.len() as i64 {
-            return Err(fail(meter, stack, Errno::EINVAL));
+            return Err(fail(stack, Errno::EINVAL));
         }
-        copied(meter, bytes.len())?;
-        let result = run(meter).transaction().write(offset, bytes);
-        outcome(meter, stack, result)?;
-        Ok(Return::Values(0))
+        copied(bytes.len());
+        let result = running(stack).transaction()?.write(offset, bytes);
+        outcome(stack, result)?;
+        Ok(0)
     }
 
     /// `write_full(bufferlist)`
-    fn write_full(meter, stack) {
+    fn write_full(stack) {
         let bytes = bufferlist::check_bytes(stack, 1)?;
-        copied(meter, bytes.len())?;
-        let result = run(meter).transaction().write_full(bytes);
-        outcome(meter, stack, result)?;
-        Ok(Return::Values(0))
+        copied(bytes.len());
+        let result = running(stack).transaction()?.write_full(bytes);
+        outcome(stack, result)?;
+        Ok(0)
     }
 
     /// `getxattr(name) -> bufferlist`
-    fn getxattr(meter, stack) {
-        let name = &*stack.check_bytes(1)?;
-        let transaction = run(meter).transaction();
-        let value = outcome(meter, stack, transaction.xattr(name))?;
-        bufferlist::push(meter, stack, value, &[])?;
-        Ok(Return::Values(1))
+    fn getxattr(stack) {
+        let name = stack.check_bytes(1)?;
+        let transaction = running(stack).transaction()?;
+        let value = outcome(stack, transaction.xattr(name))?;
+        bufferlist::push(stack, value, &[]);
+        Ok(1)
     }
 
     /// `getxattrs() -> { name = bufferlist }`
-    fn getxattrs(meter, stack) {
-        let transaction = run(meter).transaction();
-        let all = outcome(meter, stack, transaction.xattrs())?;
-        push_entries(meter, stack, &all)?;
-        Ok(Return::Values(1))
+    fn getxattrs(stack) {
+        let transaction = running(stack).transaction()?;
+        let all = outcome(stack, transaction.xattrs())?;
+        push_entries(stack, &all);
+        Ok(1)
     }
 
     /// `setxattr(name, bufferlist) -> bufferlist`: its last argument, as RADOS has it.
-    fn setxattr(meter, stack) {
-        let (name, value) = (&*stack.check_bytes(1)?, bufferlist::check_bytes(stack, 2)?);
-        copied(meter, value.len())?;
-        let result = run(meter).transaction().set_xattr(name, value);
-        outcome(meter, stack, result)?;
-        stack.push_value(stack.top());
-        Ok(Return::Values(1))
+    fn setxattr(stack) {
+        let last = stack.top();
+        let (name, value) = (stack.check_bytes(1)?, bufferlist::check_bytes(stack, 2)?);
+        copied(value.len());
+        let result = running(stack).transaction()?.set_xattr(name, value);
+        outcome(stack, result)?;
+        stack.push_value(last);
+        Ok(1)
     }
 
     /// `map_get_val(key) -> bufferlist`
-    fn map_get_val(meter, stack) {
-        let key = &*stack.check_bytes(1)?;
-        let transaction = run(meter).transaction();
-        let value = outcome(meter, stack, transaction.value(key))?;
-        bufferlist::push(meter, stack, value, &[])?;
-        Ok(Return::Values(1))
+    fn map_get_val(stack) {
+        let key = stack.check_bytes(1)?;
+        let transaction = running(stack).transaction()?;
+        let value = outcome(stack, transaction.value(key))?;
+        bufferlist::push(stack, value, &[]);
+        Ok(1)
     }
 
     /// `map_set_val(key, bufferlist)`
-    fn map_set_val(meter, stack) {
-        let (key, value) = (&*stack.check_bytes(1)?, bufferlist::check_bytes(stack, 2)?);
-        copied(meter, value.len())?;
-        let result = run(meter).transaction().set_value(key, value);
-        outcome(meter, stack, result)?;
-        Ok(Return::Values(0))
+    fn map_set_val(stack) {
+        let (key, value) = (stack.check_bytes(1)?, bufferlist::check_bytes(stack, 2)?);
+        copied(value.len());
+        let result = running(stack).transaction()?.set_value(key, value);
+        outcome(stack, result)?;
+        Ok(0)
     }
 
     /// `map_set_vals({ key = string })`
-    fn map_set_vals(meter, stack) {
-        stack.check_table(1)?;
-        let mut entries = Vec::new();
+    fn map_set_vals(stack) {
+        stack.check_type(1, "table")?;
+        let (mut entries, mut bytes) = (Vec::new(), 0);
         stack.push_nil();
         while stack.next(1) {
             // A copy of the key: `next` needs the key itself unchanged.
             stack.push_value(-2);
-            unbox(stack, -1);
             let key = match stack.kind(-1) {
                 LuaType::String | LuaType::Number => stack.check_bytes(-1)?.to_vec(),
                 _ => {
                     let kind = stack.type_name(-1);
                     let text = format!("map_set_vals: invalid key type ({kind})");
-                    return Err(meter.numbered_error(stack, Errno::EINVAL.0, &text));
+                    return Err(running(stack).numbered_error(stack, Errno::EINVAL, &text));
                 }
             };
             if stack.kind(-2) != LuaType::String {
                 let (kind, key) = (stack.type_name(-2), String::from_utf8_lossy(&key).into_owned());
                 let text = format!("map_set_vals: invalid val type ({kind}) for key ({key})");
-                return Err(meter.numbered_error(stack, Errno::EINVAL.0, &text));
+                return Err(running(stack).numbered_error(stack, Errno::EINVAL, &text));
             }
             let value = stack.check_bytes(-2)?;
-            copied(meter, 16 + key.len() + value.len())?;
-            entries.push((key, value));
+            copied(16 + key.len() + value.len());
+            bytes += value.len();
+            running(stack).check_memory(bytes);
+            entries.push((key, value.to_vec()));
             stack.pop(2);
         }
         for (key, value) in entries {
-            let result = run(meter).transaction().set_value(&key, &value);
-            outcome(meter, stack, result)?;
+            let result = running(stack).transaction()?.set_value(&key, &value);
+            outcome(stack, result)?;
         }
-        Ok(Return::Values(0))
+        Ok(0)
     }
 
     /// `map_get_keys(after, max) -> { key = true }`
-    fn map_get_keys(meter, stack) {
-        let (after, max) = (&*stack.check_bytes(1)?, check_count(stack, 2)?);
-        let transaction = run(meter).transaction();
+    fn map_get_keys(stack) {
+        let (after, max) = (stack.check_bytes(1)?, check_count(stack, 2)?);
+        let transaction = running(stack).transaction()?;
         let found = transaction.entries(after, b"", max);
         stack.new_table(0, found.len().min(1000) as i32);
         for (key, _) in found {
-            copied(meter, 16 + key.len())?;
+            copied(16 + key.len());
             stack.push_bytes(key);
             stack.push_bool(true);
             stack.raw_set(-3);
         }
-        Ok(Return::Values(1))
+        Ok(1)
     }
 
     /// `map_get_vals(after, prefix, max) -> { key = bufferlist }`
-    fn map_get_vals(meter, stack) {
-        let (after, prefix, max) = (&*stack.check_bytes(1)?, &*stack.check_bytes(2)?, check_count(stack, 3)?);
-        let transaction = run(meter).transaction();
+    fn map_get_vals(stack) {
+        let (after, prefix, max) = (stack.check_bytes(1)?, stack.check_bytes(2)?, check_count(stack, 3)?);
+        let transaction = running(stack).transaction()?;
         let found = transaction.entries(after, prefix, max);
-        push_entries(meter, stack, &found)?;
-        Ok(Return::Values(1))
+        push_entries(stack, &found);
+        Ok(1)
     }
 
     /// `map_remove_key(key)`
-    fn map_remove_key(meter, stack) {
-        let result = run(meter).transaction().remove_key(&stack.check_bytes(1)?);
-        outcome(meter, stack, result)?;
-        Ok(Return::Values(0))
+    fn map_remove_key(stack) {
+        let result = running(stack).transaction()?.remove_key(stack.check_bytes(1)?);
+        outcome(stack, result)?;
+        Ok(0)
     }
 
     /// `map_clear()`
-    fn map_clear(meter, stack) {
-        let result = run(meter).transaction().clear_map();
-        outcome(meter, stack, result)?;
-        Ok(Return::Values(0))
+    fn map_clear(stack) {
+        let result = running(stack).transaction()?.clear_map();
+        outcome(stack, result)?;
+        Ok(0)
     }
 
     /// `map_read_header() -> bufferlist`
-    fn map_read_header(meter, stack) {
-        let transaction = run(meter).transaction();
-        bufferlist::push(meter, stack, transaction.header(), &[])?;
-        Ok(Return::Values(1))
+    fn map_read_header(stack) {
+        let transaction = running(stack).transaction()?;
+        bufferlist::push(stack, transaction.header(), &[]);
+        Ok(1)
     }
 
     /// `map_write_header(bufferlist)`
-    fn map_write_header(meter, stack) {
+    fn map_write_header(stack) {
         let header = bufferlist::check_bytes(stack, 1)?;
-        copied(meter, header.len())?;
-        let result = run(meter).transaction().set_header(header);
-        outcome(meter, stack, result)?;
-        Ok(Return::Values(0))
+        copied(header.len());
+        let result = running(stack).transaction()?.set_header(header);
+        outcome(stack, result)?;
+        Ok(0)
     }
 
     /// `current_version() -> integer`: that of the object when the handler began.
-    fn current_version(meter, stack) {
-        stack.push_int(run(meter).transaction().version() as i64);
-        Ok(Return::Values(1))
+    fn current_version(stack) {
+        stack.push_int(running(stack).transaction()?.version() as i64);
+        Ok(1)
     }
 
     /// `current_subop_num() -> 0`: a request has one operation.
-    fn current_subop_num(meter, stack) {
+    fn current_subop_num(stack) {
         stack.push_int(0);
-        Ok(Return::Values(1))
+        Ok(1)
     }
 
     /// `current_subop_version() -> "VERSION.0"`
-    fn current_subop_version(meter, stack) {
-        let version = run(meter).transaction().version();
+    fn current_subop_version(stack) {
+        let version = running(stack).transaction()?.version();
         stack.push_str(&format!("{version}.0"));
-        Ok(Return::Values(1))
+        Ok(1)
     }
 }
 
-fn push_entries(meter: &Meter, stack: Stack, entries: &[(&[u8], &[u8])]) -> Result<(), NativeError> {
+fn push_entries(stack: Stack, entries: &[(&[u8], &[u8])]) {
     stack.new_table(0, entries.len().min(1000) as i32);
     for (key, value) in entries {
-        copied(meter, 16 + key.len() + value.len())?;
+        copied(16 + key.len() + value.len());
         stack.push_bytes(key);
-        bufferlist::push(meter, stack, value, &[])?;
+        bufferlist::push(stack, value, &[]);
         stack.raw_set(-3);
     }
-    Ok(())
 }
 
 const FUNCTIONS: [(&CStr, NativeFunction); 22] = [
@@ -393,6 +419,8 @@ const FUNCTIONS: [(&CStr, NativeFunction); 22] = [
 /// Adds the globals of an object class.
 pub(super) fn add(stack: Stack) {
     bufferlist::add(stack);
+    stack.push_globals();
+    stack.add_functions(&[(c"pcall", pcall), (c"print", print)]);
     stack.new_table(0, 0);
     stack.set_field(REGISTRY, REGISTERED);
     stack.new_table(0, (FUNCTIONS.len() + ERRORS.len() + 1) as i32);

@@ -13,9 +13,6 @@ const USUAL_BITS: u32 = 47;
 /// Number of address bits that are tried if the ranges for the machine's own number are taken.
 const FALLBACKS: [u32; 4] = [USUAL_BITS, 42, 39, 36];
 
-/// Addresses of a zone of nested code.
-pub const NESTED_ZONE_BYTES: usize = 256 << 20;
-
 /// Range of addresses, cut into zones of one size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Zones {
@@ -28,8 +25,6 @@ pub struct Zones {
 pub(in crate::vm) struct AddressLayout {
     /// For the heaps of instances. A zone belongs to an OS thread.
     pub heaps: Zones,
-    /// For nested code.
-    pub nested: Zones,
     /// The global allocator returns addresses that LuaJIT cannot use.
     pub is_allocator_too_high: bool,
 }
@@ -43,11 +38,6 @@ impl AddressLayout {
             let count = if bits < 42 { 16 } else { 64 };
             return AddressLayout {
                 heaps: Zones { base: all / 8, zone_bytes: all / 4 / count, count },
-                nested: Zones {
-                    base: all / 16,
-                    zone_bytes: NESTED_ZONE_BYTES,
-                    count: all / 16 / NESTED_ZONE_BYTES,
-                },
                 is_allocator_too_high: false,
             };
         }
@@ -55,18 +45,14 @@ impl AddressLayout {
         // are more of them.
         let is_allocator_too_high = bits > USUAL_BITS;
         let (zone_bytes, count) = if is_allocator_too_high { (64 << 30, 1024) } else { (256 << 30, 256) };
-        AddressLayout {
-            heaps: Zones { base: 0x1000_0000_0000, zone_bytes, count },
-            nested: Zones { base: 0x0800_0000_0000, zone_bytes: NESTED_ZONE_BYTES, count: 1024 },
-            is_allocator_too_high,
-        }
+        AddressLayout { heaps: Zones { base: 0x1000_0000_0000, zone_bytes, count }, is_allocator_too_high }
     }
 
     /// Chooses the layout for a machine whose addresses have N bits. `is_free` tells whether memory can be mapped
     /// at an address.
     fn choose(bits: u32, is_free: impl Fn(usize) -> bool) -> AddressLayout {
         let own = AddressLayout::of_bits(bits);
-        let fits = |layout: &AddressLayout| is_free(layout.heaps.base) && is_free(layout.nested.base);
+        let fits = |layout: &AddressLayout| is_free(layout.heaps.base);
         if fits(&own) {
             return own;
         }
@@ -100,11 +86,6 @@ fn address_bits() -> u32 {
     if on_stack == 0 { USUAL_BITS } else { libc::c_ulong::BITS - on_stack.leading_zeros() }
 }
 
-/// Addresses for nested code in this process.
-pub fn nested_zones() -> &'static Zones {
-    &layout().nested
-}
-
 /// The layout of this process.
 pub(in crate::vm) fn layout() -> &'static AddressLayout {
     static LAYOUT: OnceLock<AddressLayout> = OnceLock::new();
@@ -119,7 +100,6 @@ mod tests {
     fn addresses_on_x86_64_stay() {
         let layout = AddressLayout::choose(47, |_| true);
         assert_eq!(layout.heaps, Zones { base: 0x1000_0000_0000, zone_bytes: 256 << 30, count: 256 });
-        assert_eq!(layout.nested, Zones { base: 0x0800_0000_0000, zone_bytes: 256 << 20, count: 1024 });
         assert!(!layout.is_allocator_too_high);
         #[cfg(target_arch = "x86_64")]
         assert_eq!(*super::layout(), layout);
@@ -128,10 +108,8 @@ mod tests {
     #[test]
     fn all_ranges_fit_the_machine_and_luajit() {
         for bits in 36..=48 {
-            let AddressLayout { heaps, nested, is_allocator_too_high } =
-                AddressLayout::choose(bits, |_| true);
+            let AddressLayout { heaps, is_allocator_too_high } = AddressLayout::choose(bits, |_| true);
             let end = |zones: Zones| zones.base + zones.zone_bytes * zones.count;
-            assert!(nested.count >= 16 && end(nested) <= heaps.base, "{bits}");
             // Programs begin at two thirds.
             assert!(end(heaps) <= (1 << bits) / 3 * 2 && end(heaps) <= 1 << 47, "{bits}");
             assert!(heaps.zone_bytes >= 1 << 30, "{bits}");

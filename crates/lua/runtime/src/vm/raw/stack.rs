@@ -464,10 +464,6 @@ impl<'a> Stack<'a> {
     pub fn push_thread(self) {
         unsafe { ffi::lua_pushthread(self.0) };
     }
-    /// `a < b`, metamethods included.
-    pub fn is_less(self, a: i32, b: i32) -> bool {
-        unsafe { ffi::lua_lessthan(self.0, a, b) != 0 }
-    }
     /// Replaces the topmost values by their concatenation, metamethods included.
     pub fn concat(self, n: i32) {
         unsafe { ffi::lua_concat(self.0, n) }

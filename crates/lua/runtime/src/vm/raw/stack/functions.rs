@@ -90,10 +90,6 @@ impl<'a> Stack<'a> {
         self.pop(1);
         (status == 0).then_some(bytecode)
     }
-    /// Pushes `file:line:` of a caller. Level 1 has called the running function.
-    pub fn push_position(self, level: i32) {
-        unsafe { ffi::luaL_where(self.0, level) }
-    }
     /// Whether the caller of the running native function may use its results. A statement does not.
     #[inline]
     pub(crate) fn wants_results(self) -> bool {

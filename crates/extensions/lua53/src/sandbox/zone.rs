@@ -1,18 +1,19 @@
-//! Memory of a nested state: one range of addresses, the same in every process, that can be restored byte for
-//! byte to a frozen condition. Also counts the bytes in use and the work.
+//! The memory of a sandbox: one range of addresses that can be restored byte for byte. Blocks get the same offsets in
+//! every run.
 
 use std::cell::{Cell, UnsafeCell};
 use std::ffi::c_void;
 use std::ptr;
-use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
 
 use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mmap_anonymous, munmap};
 use splay_runtime::vm::size_classes::{CLASSES, class_of, size_of_class};
-use splay_runtime::vm::{NESTED_ZONE_BYTES as ZONE_BYTES, nested_zones};
 
-/// The most memory a budget can give: a quarter of a zone, because blocks of different classes share nothing.
-pub const MAX_MEMORY_BYTES: usize = ZONE_BYTES / 4;
+use super::charge;
+
+/// The size of a zone for a memory limit. It's larger than the limit, because blocks of different classes share nothing.
+fn zone_bytes(memory_bytes: usize) -> usize {
+    memory_bytes.max(64 << 20).saturating_mul(4)
+}
 
 /// If a run used more than this beyond the frozen part, that memory is returned to the system.
 const MAX_KEPT_BYTES: usize = 1 << 20;
@@ -24,45 +25,17 @@ const BYTES_PER_STEP: usize = 64;
 /// Smaller blocks cost no step of their own.
 const MIN_CHARGED_BYTES: usize = 256;
 
-/// Zones at the same time: one for each OS thread that runs nested code, times its kinds.
-static ZONES_IN_USE: Mutex<Vec<bool>> = Mutex::new(Vec::new());
-
-/// Exhausted part of a budget.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Spent {
-    /// Instructions and other work.
-    Steps,
-    /// Wall-clock time.
-    Time,
-    Memory,
-}
-
-/// Budget of nested code.
-#[derive(Debug, Clone, Copy)]
-pub struct Budget {
-    /// Instructions of the VM, and the work of natives in the same unit.
-    pub steps: u64,
-    /// Bytes of memory.
-    pub memory_bytes: usize,
-    /// Time at which the code is cut in any case; `None`: never.
-    pub deadline: Option<Instant>,
-}
-
 /// A zone and its counters.
-pub(super) struct ZoneAccount {
+pub(super) struct Zone {
     base: usize,
-    number: usize,
-    /// First byte that was not used since the last restore, and the highest such byte so far.
+    mapped_bytes: usize,
+    /// End of the addresses that this run may use, which doesn't depend on the limits of earlier runs.
+    end: Cell<usize>,
+    /// First byte that was not used since the last restore.
     unused: Cell<usize>,
     free: UnsafeCell<[usize; CLASSES]>,
     used: Cell<usize>,
-    /// Bytes; 0: no limit.
-    pub(super) limit: Cell<usize>,
-    /// Steps left; below 0: exhausted.
-    pub(super) steps: Cell<i64>,
-    pub(super) deadline: Cell<Option<Instant>>,
-    /// Set once the budget is exhausted.
-    pub(super) spent: Cell<Option<Spent>>,
+    max_used: Cell<usize>,
     frozen: UnsafeCell<Frozen>,
 }
 
@@ -73,44 +46,35 @@ struct Frozen {
     used: usize,
 }
 
-impl ZoneAccount {
-    /// Takes the lowest free zone. Returns `None` if its addresses are not available.
-    pub(super) fn take() -> Option<Box<ZoneAccount>> {
-        let mut taken = ZONES_IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
-        let zones = nested_zones();
-        let number = taken.iter().position(|taken| !taken).unwrap_or(taken.len());
-        if number == zones.count {
-            return None;
-        }
-        let base = zones.base + number * ZONE_BYTES;
-        // SAFETY: with NOREPLACE nothing that is mapped is touched.
-        let mapped = unsafe {
-            mmap_anonymous(
-                base as *mut c_void,
-                ZONE_BYTES,
-                ProtFlags::READ | ProtFlags::WRITE,
-                MapFlags::PRIVATE | MapFlags::NORESERVE | MapFlags::FIXED_NOREPLACE,
-            )
-        };
-        if mapped.ok()? as usize != base {
-            return None;
-        }
-        if number == taken.len() {
-            taken.push(true);
-        }
-        taken[number] = true;
-        Some(Box::new(ZoneAccount {
+impl Zone {
+    /// Maps a zone for runs with this memory limit.
+    pub(super) fn map(memory_bytes: usize) -> Option<Box<Zone>> {
+        let mapped_bytes = zone_bytes(memory_bytes);
+        let (access, flags) = (ProtFlags::READ | ProtFlags::WRITE, MapFlags::PRIVATE | MapFlags::NORESERVE);
+        // SAFETY: the kernel chooses unused addresses.
+        let base = unsafe { mmap_anonymous(ptr::null_mut(), mapped_bytes, access, flags) }.ok()? as usize;
+        Some(Box::new(Zone {
             base,
-            number,
+            mapped_bytes,
+            end: Cell::new(base),
             unused: Cell::new(base),
             free: UnsafeCell::new([0; CLASSES]),
             used: Cell::new(0),
-            limit: Cell::new(0),
-            steps: Cell::new(i64::MAX),
-            deadline: Cell::new(None),
-            spent: Cell::new(None),
+            max_used: Cell::new(0),
             frozen: UnsafeCell::new(Frozen { image: Vec::new(), free: [0; CLASSES], used: 0 }),
         }))
+    }
+
+    pub(super) fn fits(&self, memory_bytes: usize) -> bool {
+        zone_bytes(memory_bytes) <= self.mapped_bytes
+    }
+
+    /// Sets the memory limit for the next run. Returns the zone's address and size.
+    pub(super) fn limit(&self, memory_bytes: usize) -> (usize, usize) {
+        assert!(self.fits(memory_bytes));
+        self.end.set(self.base + zone_bytes(memory_bytes));
+        self.max_used.set(self.used.get() + memory_bytes);
+        (self.base, self.mapped_bytes)
     }
 
     /// Saves the present content of the zone.
@@ -135,21 +99,12 @@ impl ZoneAccount {
             let end = self.base + frozen.image.len();
             if self.unused.get() > end + MAX_KEPT_BYTES {
                 let first = end.next_multiple_of(PAGE_BYTES);
-                let length = self.unused.get().next_multiple_of(PAGE_BYTES) - first;
+                let length = self.unused.get() - first;
                 let _ = madvise(first as *mut c_void, length, Advice::LinuxDontNeed);
             }
             self.unused.set(end);
             self.used.set(frozen.used);
         }
-        self.limit.set(0);
-        self.steps.set(i64::MAX);
-        self.deadline.set(None);
-        self.spent.set(None);
-    }
-
-    /// Bytes in use.
-    pub(super) fn used(&self) -> usize {
-        self.used.get()
     }
 
     fn allocate(&self, bytes: usize) -> usize {
@@ -165,7 +120,7 @@ impl ZoneAccount {
             }
         }
         let (at, size) = (self.unused.get(), size_of_class(class));
-        if at + size > self.base + ZONE_BYTES {
+        if at + size > self.end.get() {
             return 0;
         }
         self.unused.set(at + size);
@@ -173,7 +128,7 @@ impl ZoneAccount {
     }
 
     /// # Safety
-    /// The block came from [`ZoneAccount::allocate`] for that size and is not used any more.
+    /// The block came from [`Zone::allocate`] for that size and is not used any more.
     unsafe fn free(&self, block: usize, bytes: usize) {
         // SAFETY: as promised; blocks are at least as large as an address.
         unsafe {
@@ -189,7 +144,7 @@ impl ZoneAccount {
     /// # Safety
     /// `block` is null, or came from this function for `old` bytes and is not used any more if the result is
     /// another one.
-    pub(super) unsafe fn change(&self, block: *mut c_void, old: usize, new: usize) -> *mut c_void {
+    unsafe fn change(&self, block: *mut c_void, old: usize, new: usize) -> *mut c_void {
         let old = if block.is_null() { 0 } else { old };
         if new == 0 {
             if !block.is_null() {
@@ -199,13 +154,12 @@ impl ZoneAccount {
             }
             return ptr::null_mut();
         }
-        let used = self.used.get() - old + new;
-        let limit = self.limit.get();
-        if new > old && limit > 0 && used > limit {
+        let used = (self.used.get() - old).saturating_add(new);
+        if new > old && used > self.max_used.get() {
             return ptr::null_mut();
         }
         if new >= MIN_CHARGED_BYTES {
-            self.steps.set(self.steps.get() - (new / BYTES_PER_STEP) as i64);
+            charge(new / BYTES_PER_STEP);
         }
         if !block.is_null() && class_of(old) == class_of(new) {
             self.used.set(used);
@@ -226,31 +180,23 @@ impl ZoneAccount {
     }
 }
 
-impl Drop for ZoneAccount {
+impl Drop for Zone {
     fn drop(&mut self) {
         // SAFETY: the state that lived here is forgotten.
-        let _ = unsafe { munmap(self.base as *mut c_void, ZONE_BYTES) };
-        ZONES_IN_USE.lock().unwrap_or_else(PoisonError::into_inner)[self.number] = false;
+        let _ = unsafe { munmap(self.base as *mut c_void, self.mapped_bytes) };
     }
 }
 
 /// Pages of x86-64 and most others.
 const PAGE_BYTES: usize = 4096;
 
-/// The allocator of a nested state.
-pub(super) unsafe extern "C" fn allocate(
+/// The allocator of a sandbox.
+pub(super) unsafe extern "C-unwind" fn allocate(
     data: *mut c_void,
     block: *mut c_void,
     old: usize,
     new: usize,
 ) -> *mut c_void {
-    // SAFETY: `data` is the account given to `lua_newstate`, blocks are its own.
-    unsafe {
-        let account = &*data.cast::<ZoneAccount>();
-        let given = account.change(block, old, new);
-        if given.is_null() && new > 0 {
-            account.spent.set(account.spent.get().or(Some(Spent::Memory)));
-        }
-        given
-    }
+    // SAFETY: `data` is the zone given to `lua_newstate`, and the blocks are its own.
+    unsafe { (*data.cast::<Zone>()).change(block, old, new) }
 }

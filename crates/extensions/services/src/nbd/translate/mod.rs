@@ -1,11 +1,18 @@
-//! Lua 5.3's operators in source for LuaJIT. `a // b` becomes `__op_idiv(a, b)`: the name is that of the operator's
-//! metamethod, and the loader of the source provides the function. Line numbers stay. The parser only finds the ends
-//! of operands: LuaJIT reports invalid source.
+//! Translates an nbdkit script that runs on LuaJIT, wherever LuaJIT would differ from Lua 5.3. `splay.nbd_operators`
+//! provides the table `__op`.
+//!
+//! * `a // b` becomes `__op.idiv(a, b)`, and so do the bitwise operators, `+`, `-` and `*`, under their metamethods' names.
+//! * `a .. b` becomes `__op.text(a) .. __op.text(b)`.
+//! * `s:match(p)` becomes `__op.receiver(s):match(p)`.
+//! * A hexadecimal literal from 2^63 becomes negative, and one with more than 53 bits is given to the operators as text.
+//!
+//! Line numbers stay. The parser only finds the ends of operands: LuaJIT reports invalid source.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
 
-use super::lexer::{Lexer, Token, TokenKind};
+use splay_compat::lexer::{Lexer, Token, TokenKind};
+use splay_runtime::vm::BYTECODE;
 
 /// Deepest nesting followed. LuaJIT refuses more than 200 levels itself, each of which has up to three here.
 const MAX_LEVELS: usize = 700;
@@ -14,36 +21,33 @@ const MAX_LEVELS: usize = 700;
 /// errors.
 const CLOSE: &str = "))";
 
-/// Operators that LuaJIT has, but only for floats.
-const ARITHMETIC: [&str; 7] = ["add", "sub", "mul", "div", "mod", "pow", "unm"];
+/// Operators that LuaJIT has, but whose results it may round.
+const ARITHMETIC: [&str; 3] = ["add", "sub", "mul"];
+
+/// Methods of strings and files that `splay.nbd_library` replaces.
+const METHODS: [&[u8]; 10] =
+    [b"close", b"find", b"format", b"gmatch", b"gsub", b"match", b"pack", b"packsize", b"unpack", b"write"];
 
 /// Precedence of unary operators.
 const UNARY: u8 = 12;
 
-/// Part of the language that becomes calls.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Scope {
-    /// `//` and the operators on bits. Numbers have 53 bits. So a hexadecimal literal from 2^63 becomes the negative
-    /// number that it is in Lua 5.3, and a literal with more bits is given to the operators as text.
-    Bits,
-    /// Everything that depends on whether a number is an integer: all operators but comparisons, and
-    /// * `t[k]` becomes `t[__op_key(k)]`;
-    /// * `for i = a, b` becomes `for i in __op_range(a, b, 1)`;
-    /// * `for i = 1, b` becomes `for i = 1, __op_limit(b)`;
-    /// * `1.0` becomes `__op_literal("1.0")`, as does any literal but a fraction and an integer of 32 bits.
-    Numbers,
+pub struct Translation {
+    pub source: Vec<u8>,
+    /// Whether the source uses `//` or a bitwise operator.
+    pub has_new_operators: bool,
 }
 
-/// The source with calls in place of the operators; the same if it has none.
-pub fn rewrite(source: &[u8], scope: Scope) -> Cow<'_, [u8]> {
+/// Returns `None` if the source needs no change, or isn't Lua source.
+pub fn rewrite(source: &[u8]) -> Option<Translation> {
     let first_line = match source.first() {
         Some(b'#') => memchr::memchr2(b'\n', b'\r', source).unwrap_or(source.len()),
+        Some(&BYTECODE) => return None,
         _ => 0,
     };
     let code = &source[first_line..];
     let mut finder = Finder {
         source: code,
-        scope,
+        has_new_operators: false,
         tokens: tokens(code),
         next: 0,
         levels: 0,
@@ -51,21 +55,14 @@ pub fn rewrite(source: &[u8], scope: Scope) -> Cow<'_, [u8]> {
         others: Vec::new(),
         bitwise_operands: Vec::new(),
     };
-    if finder.block(Close::End).is_err() {
-        return Cow::Borrowed(code);
-    }
-    match scope {
-        Scope::Bits => finder.change_wide_literals(),
-        Scope::Numbers => finder.quote_literals(),
-    }
-    if finder.starts.is_empty() && finder.others.is_empty() {
-        return Cow::Borrowed(code);
-    }
-    Cow::Owned(finder.apply())
+    finder.block(Close::End).ok()?;
+    finder.change_wide_literals();
+    (!finder.others.is_empty())
+        .then(|| Translation { has_new_operators: finder.has_new_operators, source: finder.apply() })
 }
 
 /// Value of an integer literal in Lua 5.3; `None` for a fraction, and for a decimal beyond 64 bits.
-pub fn integer(literal: &[u8]) -> Option<i64> {
+fn integer(literal: &[u8]) -> Option<i64> {
     match literal {
         [b'0', b'x' | b'X', digits @ ..] if !digits.is_empty() => digits
             .iter()
@@ -74,14 +71,10 @@ pub fn integer(literal: &[u8]) -> Option<i64> {
     }
 }
 
-fn is_small_integer(literal: &[u8]) -> bool {
-    integer(literal).is_some_and(|value| u32::try_from(value).is_ok())
-}
-
-/// Whether the value of a literal tells its type in Lua 5.3.
-fn is_plain(literal: &[u8]) -> bool {
-    let float = std::str::from_utf8(literal).ok().and_then(|text| text.parse::<f64>().ok());
-    is_small_integer(literal) || float.is_some_and(|value| value.fract() != 0.0)
+/// Whether an operand is a constant float, such as `1e9` or `2^63`.
+fn is_float(operand: &[u8]) -> bool {
+    integer(operand).is_none()
+        && String::from_utf8_lossy(operand).split('^').all(|part| part.trim().parse::<f64>().is_ok())
 }
 
 /// All tokens, `//`, `<<` and `>>` as one each.
@@ -117,12 +110,12 @@ enum Close {
 
 struct Finder<'a> {
     source: &'a [u8],
-    scope: Scope,
+    has_new_operators: bool,
     tokens: Vec<Token>,
     next: usize,
     levels: usize,
-    /// Offset and operator of each call, inner calls first.
-    starts: Vec<(usize, &'static str)>,
+    /// Offset and opening text of each call, inner calls first.
+    starts: Vec<(usize, String)>,
     /// Bytes to replace: offset, length and replacement.
     others: Vec<(usize, usize, Cow<'static, str>)>,
     /// Operands of operators on bits.
@@ -180,59 +173,16 @@ impl Finder<'_> {
                         this.advance();
                         this.block(Close::Word)?;
                     }
-                    b"for" if this.scope == Scope::Numbers => this.loop_header()?,
                     _ => this.item()?,
                 }
             }
         })
     }
 
-    /// Reads `for NAME`, and the rest of the header of a numeric loop.
-    fn loop_header(&mut self) -> Result<(), Unreadable> {
-        self.advance();
-        self.advance();
-        if !self.is(b'=') {
-            return Ok(());
-        }
-        let equals = self.token();
-        let mut values = Vec::new();
-        while values.is_empty() || self.is(b',') {
-            self.advance();
-            values.push(self.expression(0)?.ok_or(Unreadable)?);
-        }
-        let end = match values[..] {
-            // Such a loop counts in small integers, so LuaJIT's own loop is right, and much faster.
-            [first, limit] if is_small_integer(&self.source[first.0..first.1]) => {
-                self.call("limit", limit.0, limit.1);
-                return Ok(());
-            }
-            [_, _] => ",1)",
-            [_, _, _] => ")",
-            _ => return Err(Unreadable),
-        };
-        self.others.push((equals.start, 1, " in __op_range(".into()));
-        self.others.push((self.token().start, 0, end.into()));
-        Ok(())
-    }
-
-    /// Reads `[key]`. Returns the end of the closing bracket.
-    fn index(&mut self) -> Result<usize, Unreadable> {
-        let (bracket, first) = (self.token(), self.next + 1);
-        let end = self.nested(b']')?;
-        let key = self.tokens[first];
-        let is_constant = self.next == first + 2
-            && (key.kind == TokenKind::String || is_plain(&self.source[key.start..key.end]));
-        let is_empty = key.end == end;
-        if self.scope == Scope::Numbers && !is_constant && !is_empty {
-            self.call("key", bracket.end, end - 1);
-        }
-        Ok(end)
-    }
-
     /// Reads an expression, a key of a table constructor, or a token that begins neither.
     fn item(&mut self) -> Result<(), Unreadable> {
         if self.is(b'[') {
-            self.index()?;
+            self.nested(b']')?;
         } else if self.expression(0)?.is_none() {
             if matches!(self.token().kind, TokenKind::End | TokenKind::Broken) {
                 return Err(Unreadable);
@@ -266,14 +216,14 @@ impl Finder<'_> {
             b"&" => (6, 6, Some("band")),
             b"<<" => (7, 7, Some("shl")),
             b">>" => (7, 7, Some("shr")),
-            b".." => (9, 8, None),
+            // Only its operands change, so it can be read from the left.
+            b".." => (9, 9, Some("text")),
             b"+" => (10, 10, Some("add")),
             b"-" => (10, 10, Some("sub")),
             b"*" => (11, 11, Some("mul")),
-            b"/" => (11, 11, Some("div")),
-            b"%" => (11, 11, Some("mod")),
+            b"/" | b"%" => (11, 11, None),
             b"//" => (11, 11, Some("idiv")),
-            b"^" => (14, 13, Some("pow")),
+            b"^" => (14, 13, None),
             _ => return None,
         })
     }
@@ -285,11 +235,7 @@ impl Finder<'_> {
             let first = this.token();
             let mut whole = match this.text() {
                 b"~" | b"-" | b"#" | b"not" => {
-                    let name = match this.text() {
-                        b"~" => Some("bnot"),
-                        b"-" => Some("unm"),
-                        _ => None,
-                    };
+                    let name = (this.text() == b"~").then_some("bnot");
                     this.advance();
                     let Some(operand) = this.expression(UNARY)? else { return Ok(None) };
                     this.replace_operator(name, first, &[operand]);
@@ -300,30 +246,40 @@ impl Finder<'_> {
                     None => return Ok(None),
                 },
             };
+            let mut is_concatenation = false;
             while let Some((left, right, name)) = this.binary() {
                 if left <= limit {
                     break;
                 }
                 let operator = this.token();
                 this.advance();
-                if this.scope == Scope::Numbers && this.text().ends_with(b"=") {
-                    // LuaJIT has `a += b`, which would bypass the functions. With a space it is an error, as in Lua.
-                    this.others.push((operator.end, 0, " ".into()));
-                }
                 let Some(operand) = this.expression(right)? else { break };
-                this.replace_operator(name, operator, &[whole, operand]);
+                if name == Some("text") {
+                    if !is_concatenation {
+                        this.call("text", whole.0, whole.1);
+                    }
+                    this.call("text", operand.0, operand.1);
+                    is_concatenation = true;
+                } else {
+                    this.replace_operator(name, operator, &[whole, operand]);
+                }
                 whole.1 = operand.1;
             }
             Ok(Some(whole))
         })
     }
 
-    /// Replaces an operator with one or two operands by a call, if it is in scope.
+    /// Replaces an operator with one or two operands by a call.
     fn replace_operator(&mut self, name: Option<&'static str>, operator: Token, operands: &[Extent]) {
-        let in_scope = |name: &&str| self.scope == Scope::Numbers || !ARITHMETIC.contains(name);
-        let Some(name) = name.filter(in_scope) else { return };
-        if name != "idiv" {
-            self.bitwise_operands.extend(operands);
+        let Some(name) = name else { return };
+        if !ARITHMETIC.contains(&name) {
+            self.has_new_operators = true;
+            if name != "idiv" {
+                self.bitwise_operands.extend(operands);
+            }
+        } else if operands.iter().any(|&(start, end)| is_float(&self.source[start..end])) {
+            // Lua 5.3 rounds this result too.
+            return;
         }
         let (first, last) = (operands[0], operands[operands.len() - 1]);
         let separator = if operands.len() == 2 { "," } else { "" };
@@ -332,24 +288,12 @@ impl Finder<'_> {
     }
 
     fn call(&mut self, name: &'static str, start: usize, end: usize) {
-        self.starts.push((start, name));
+        self.starts.push((start, format!("(__op.{name}(")));
         self.others.push((end, 0, CLOSE.into()));
-    }
-
-    /// Replaces literals whose value does not tell their type.
-    fn quote_literals(&mut self) {
-        for token in self.tokens.iter().filter(|token| token.kind == TokenKind::Number) {
-            let literal = &self.source[token.start..token.end];
-            if !is_plain(literal) {
-                let call = format!("(__op_literal(\"{}\"))", String::from_utf8_lossy(literal));
-                self.others.push((token.start, literal.len(), call.into()));
-            }
-        }
     }
 
     /// Replaces integer literals that LuaJIT reads as another number.
     fn change_wide_literals(&mut self) {
-        let has_operators = !self.starts.is_empty();
         for token in self.tokens.iter().filter(|token| token.kind == TokenKind::Number) {
             let Some(value) = integer(&self.source[token.start..token.end]) else { continue };
             let is_operand = || self.bitwise_operands.contains(&(token.start, token.end));
@@ -358,13 +302,13 @@ impl Finder<'_> {
                     continue;
                 }
                 format!("({value})")
-            } else if !has_operators {
+            } else if !self.has_new_operators {
                 continue;
             } else if is_operand() {
                 format!("\"{value:#x}\"")
             } else {
                 // Raises the operators' error for a result that no number holds.
-                format!("(__op_bor(\"{value:#x}\",0))")
+                format!("(__op.bor(\"{value:#x}\",0))")
             };
             self.others.push((token.start, token.end - token.start, text.into()));
         }
@@ -380,7 +324,7 @@ impl Finder<'_> {
             TokenKind::Punctuation(b'{') => return Ok(Some((first.start, self.nested(b'}')?))),
             TokenKind::Punctuation(b'(') => {
                 let end = self.nested(b')')?;
-                return Ok(Some((first.start, self.suffixes(end)?)));
+                return Ok(Some((first.start, self.suffixes(first.start, end)?)));
             }
             TokenKind::Word => {}
             _ => return Ok(None),
@@ -405,23 +349,28 @@ impl Finder<'_> {
             | b"not" | b"or" | b"repeat" | b"return" | b"then" | b"until" | b"while" => Ok(None),
             _ => {
                 self.advance();
-                Ok(Some((first.start, self.suffixes(first.end)?)))
+                Ok(Some((first.start, self.suffixes(first.start, first.end)?)))
             }
         }
     }
 
     /// Reads fields, indices and arguments after a name or parentheses.
-    fn suffixes(&mut self, mut end: usize) -> Result<usize, Unreadable> {
+    fn suffixes(&mut self, start: usize, mut end: usize) -> Result<usize, Unreadable> {
         loop {
             let token = self.token();
             end = match token.kind {
                 TokenKind::Punctuation(b'.' | b':') => {
                     self.advance();
+                    if token.kind == TokenKind::Punctuation(b':') && METHODS.contains(&self.text()) {
+                        // This may begin a statement, where a parenthesis would continue the previous one.
+                        self.starts.push((start, " __op.receiver(".to_owned()));
+                        self.others.push((end, 0, ")".into()));
+                    }
                     let name = self.token().end;
                     self.advance();
                     name
                 }
-                TokenKind::Punctuation(b'[') => self.index()?,
+                TokenKind::Punctuation(b'[') => self.nested(b']')?,
                 TokenKind::Punctuation(b'(') => self.nested(b')')?,
                 TokenKind::Punctuation(b'{') => self.nested(b'}')?,
                 TokenKind::String => {
@@ -436,7 +385,7 @@ impl Finder<'_> {
     fn apply(self) -> Vec<u8> {
         // At one offset the outer call begins first, before the other edits.
         let mut edits: Vec<(usize, usize, Cow<'static, str>)> =
-            self.starts.iter().rev().map(|&(at, name)| (at, 0, format!("(__op_{name}(").into())).collect();
+            self.starts.into_iter().rev().map(|(at, text)| (at, 0, text.into())).collect();
         edits.extend(self.others);
         edits.sort_by_key(|(at, removed, text)| (*at, Reverse(text == CLOSE), *removed > 0));
         let mut made = Vec::with_capacity(self.source.len() + edits.len() * 8);

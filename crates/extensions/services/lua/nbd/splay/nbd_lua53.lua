@@ -1,0 +1,56 @@
+--- Runs an nbdkit script on Lua 5.3, while the server itself stays on LuaJIT. The other side of
+--- each call is src/nbd/binding/host.lua. This file is part of `splay nbd`.
+
+local host53 = require("splay.nbd_core").host53
+
+local M = { version = "5.3.6" }
+
+local WITHOUT_HANDLE = { config = true, config_complete = true, dump_plugin = true }
+
+-- Returns the results of a callback, or raises its error.
+local function results(ok, first, second, third)
+  if not ok then error(second and { message = first, errno = second } or first, 0) end
+  return first, second, third
+end
+
+local function extents(handle, count, offset)
+  results(host53("extents", handle, count, offset))
+  local list = {}
+  while true do
+    local exists, length, flags, hole, zero = host53("extent", #list + 1)
+    if not exists then return list end
+    list[#list + 1] = { length, flags, hole = hole, zero = zero }
+  end
+end
+
+local function global(name)
+  local kind, value = host53("global", name)
+  if kind ~= "function" then return value end
+  if name == "extents" then return extents end
+  if name == "open" or name == "close" then
+    return function(...) return results(host53(name, ...)) end
+  end
+  local call = WITHOUT_HANDLE[name] and "call" or "call_with_handle"
+  return function(...) return results(host53(call, name, ...)) end
+end
+
+--- Compiles a script.
+---@param source string
+---@param name string
+---@return splay.nbd.Script? script
+---@return string? reason
+function M.compile(source, name)
+  local reason = host53("compile", source, name)
+  if reason then return nil, reason end
+  return { run = function() results(host53("run")) end, global = global }
+end
+
+--- Frees a handle. This stands in for the `close` callback if the script has none.
+---@param handle integer
+function M.close(handle) results(host53("close", handle)) end
+
+--- Prints a line, in order with the script's own output.
+---@param line string
+function M.print(line) host53("print", line) end
+
+return M

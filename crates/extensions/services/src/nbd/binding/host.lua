@@ -1,0 +1,77 @@
+-- The Lua 5.3 side of `splay.nbd_lua53`. Only nil, booleans, numbers and strings can cross to
+-- LuaJIT, so handles stay here and cross as numbers. The script may replace any global.
+local G, pcall, type, rawget = _G, pcall, type, rawget
+
+local M = { print = print }
+local handles, opened, extents = {}, 0, {}
+
+-- Returns true and the results of a call, or false, the message and the errno.
+local function outcome(ok, first, ...)
+  if not ok and type(first) == "table" then return false, first.message, first.errno end
+  return ok, first, ...
+end
+
+-- Returns a global's type and value. It doesn't trigger the metatable of a strict script.
+function M.global(name)
+  local value = rawget(G, name)
+  return type(value), value
+end
+
+function M.has_field(library, name) return G[library][name] ~= nil end
+
+-- Returns whether `require` would find a module, and its file if it's written in Lua.
+function M.find(name, more_templates)
+  if package.loaded[name] then return true end
+  local file = package.searchpath(name, more_templates .. package.path)
+  return (file or package.searchpath(name, package.cpath)) ~= nil, file
+end
+
+local chunk
+
+-- Returns the syntax error, if there is one.
+function M.compile(source, name)
+  local reason
+  chunk, reason = load(source, "@" .. name)
+  return reason
+end
+
+function M.run() return outcome(pcall(chunk)) end
+
+function M.call(name, ...) return outcome(pcall(G[name], ...)) end
+
+function M.call_with_handle(name, number, ...)
+  return outcome(pcall(G[name], handles[number], ...))
+end
+
+function M.open(...)
+  local ok, handle = pcall(G["open"], ...)
+  if not ok then return outcome(ok, handle) end
+  opened = opened + 1
+  handles[opened] = handle
+  return true, opened
+end
+
+function M.close(number)
+  local handle, close = handles[number], rawget(G, "close")
+  handles[number] = nil
+  if type(close) ~= "function" then return true end
+  return outcome(pcall(close, handle))
+end
+
+-- Calls `extents`, and keeps the list for `extent`.
+function M.extents(number, ...)
+  local ok, list = pcall(G["extents"], handles[number], ...)
+  extents = list
+  return outcome(ok, list)
+end
+
+function M.extent(index)
+  local one = extents[index]
+  if one then return true, one[1] or one.length, one[2] or one.flags, one.hole, one.zero end
+end
+
+table.insert(rawget(package, "searchers"), function()
+  return "\n\tif the module is part of SPLAY or LuaJIT, use `splay nbd --lua luajit`"
+end)
+
+return M
