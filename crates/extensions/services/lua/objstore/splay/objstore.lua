@@ -135,7 +135,7 @@ end
 --- ```lua
 --- store:install("greeter", "function hello() return 1 end cls.register(hello)")  --> true
 --- store:exec("anything", "greeter", "hello")  --> 1, "", {}
---- store:install("greeter", "x x")  --> nil, "greeter:1: syntax error near 'x'", 22
+--- store:install("greeter", "x x")  --> nil, "greeter:1: '=' expected near 'x'", 22
 --- ```
 ---
 --- Errors: `nil, "reason", 22` if the script is not valid Lua or the name is invalid.

@@ -181,6 +181,17 @@ fn is_name(text: &[u8]) -> bool {
     word && !keyword(text)
 }
 
+/// Lua 5.3 only says "syntax error" if a statement is neither a call nor an assignment. `install` documents the more
+/// helpful wording of Lua 5.1. Before `=` or `,`, the fault is the assignment's target instead.
+fn explain_syntax(message: &str) -> String {
+    match message.split_once(": syntax error near ") {
+        Some((place, token)) if !matches!(token, "'='" | "','") => {
+            format!("{place}: '=' expected near {token}")
+        }
+        _ => message.to_owned(),
+    }
+}
+
 fn failed(errno: Errno, error: String) -> HandlerOutcome {
     HandlerOutcome { ret: -errno.0, error: Some(error), ..HandlerOutcome::default() }
 }
@@ -432,7 +443,7 @@ native! {
         let script = Rc::new(Script::new(&String::from_utf8_lossy(name), source));
         match script.compile(DEFAULT_BUDGET) {
             Ok(Ok(_)) => {}
-            Ok(Err(message)) => return refuse(stack, message, Errno::EINVAL),
+            Ok(Err(message)) => return refuse(stack, &explain_syntax(message), Errno::EINVAL),
             Err(spent) => return refuse(stack, spent.text(), Errno::EINVAL),
         }
         store_object.classes.borrow_mut().insert(name.to_vec(), script);
