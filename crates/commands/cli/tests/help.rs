@@ -168,7 +168,7 @@ fn options_are_grouped_by_what_they_do() {
         "--topology --latency --jitter --loss --duplicate --bandwidth --queue --queueing --tcp --port";
     let scripts = "--churn --churn-seed --grace --faults";
     let complete_groups = [
-        ("run", "Network", "--first-port --latency --topology --topology-places"),
+        ("run", "Network", "--first-port --latency --queue --queueing --topology --topology-places"),
         ("run", "Faults", scripts),
         ("sim", "Network", simulated_network),
         ("sim", "Faults", scripts),
@@ -180,7 +180,7 @@ fn options_are_grouped_by_what_they_do() {
         (
             "submit",
             "Network",
-            "--topology --latency --topology-places --ports --udp-drop-ratio --private --public",
+            "--topology --latency --queue --queueing --topology-places --ports --udp-drop-ratio --private --public",
         ),
         // An option without a group would appear here.
         ("run", "Options", "--help"),

@@ -69,6 +69,8 @@ fn host_bandwidths_and_one_way_links_are_shown_and_survive_conversion() {
             .success()
             .stdout(contains("1 to 1: latency 2ms, bandwidth 8Mbps, loss 25%"));
     }
+    splay(folder, &["topology", "show", "ring.gml", "1", "3"])
+        .stderr(contains("called `1`, which is site 2"));
 }
 
 #[test]
@@ -175,9 +177,9 @@ fn simulations_run_on_topologies() {
         (&["--topology", "two.csv"], "after 0.070"),
         (&["--topology", "star:latency=40ms"], "after 0.080"),
         (&["--latency", "uniform(50ms,50ms)"], "after 0.050"),
-        // One byte at 100 bits per second takes 80 ms, and its 28 bytes of headers 2.24 s.
+        // One byte at 100 bits per second takes 80 ms, and its 28 bytes of headers 2.24 s, on the uplink and again on the downlink.
         (&["--bandwidth", "100bps", "--tcp", "ideal"], "after 0.100"),
-        (&["--bandwidth", "100bps"], "after 2.340"),
+        (&["--bandwidth", "100bps"], "after 4.660"),
     ] {
         sim(options).success().stdout(contains(reported));
     }

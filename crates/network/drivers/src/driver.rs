@@ -294,9 +294,9 @@ pub trait Driver {
         Drops::default()
     }
 
-    /// A reason to distrust the times of this run.
-    fn warning(&self) -> Option<&'static str> {
-        None
+    /// Reasons to distrust the times of this run.
+    fn warnings(&self) -> Vec<&'static str> {
+        Vec::new()
     }
 
     /// Marks an owner's processor as busy until a time. In virtual time its sockets become ready no sooner.

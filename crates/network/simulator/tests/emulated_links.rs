@@ -151,15 +151,18 @@ fn the_engines_agree() {
         let queues = Queues { packets: None, is_fifo: seed % 4 < 2 };
         let data = Vec::from_iter((0..10_000 << random.below(6)).map(|_| random.below(256) as u8));
         let size = [1_000, 8_000, 60_000][seed as usize % 3];
-        let [simulated, emulated @ ..] = engines(&topology, queues).map(|mut driver| {
-            [
-                burst(&mut *driver, &data[..data.len().min(60_000)], size, fans_out),
-                transfer(&mut *driver, &data, fans_out),
-            ]
-            .concat()
+        let [(simulated, _), emulated @ ..] = engines(&topology, queues).map(|mut driver| {
+            let datagrams = burst(&mut *driver, &data[..data.len().min(60_000)], size, fans_out);
+            let streams = transfer(&mut *driver, &data, fans_out);
+            ([datagrams, streams].concat(), !driver.warnings().is_empty())
         });
-        for (engine, times) in ["run", "testbed"].iter().zip(emulated) {
-            if times.iter().zip(&simulated).any(|(time, expected)| (time - expected).abs() > 0.2 * expected) {
+        for (engine, (times, has_warned)) in ["run", "testbed"].into_iter().zip(emulated) {
+            assert!(!has_warned || (engine == "testbed" && size > 1_472), "seed {seed}");
+            // A testbed can't time the fragments of a datagram. If that makes one late, it has to say so.
+            let is_wrong = |(index, (time, expected)): (u32, (&f64, &f64))| {
+                *time < 0.8 * expected || (*time > 1.2 * expected && !(index < NODES && has_warned))
+            };
+            if (0..).zip(times.iter().zip(&simulated)).any(is_wrong) {
                 misses.push(format!("seed {seed}, {engine}: {times:.3?} instead of {simulated:.3?}"));
             }
         }

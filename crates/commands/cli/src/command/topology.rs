@@ -157,21 +157,22 @@ impl Source {
         Ok((loaded.topology, reading.map_or(String::new(), |line| line + "\n")))
     }
 
-    /// The numbers from 1 of sites. As in `--groups`, a number is a position unless a site has it as its name.
+    /// The numbers from 1 of sites. A number in the command is a position, even if a site has it as its name.
     fn positions(&self, topology: &Topology, sites: &[String]) -> Result<Vec<u32>, Failure> {
-        let position = |site: &String| match (topology.find_site(site), site.parse()) {
-            (Ok(index), number) => {
-                let position = index as u32 + 1;
-                if number.is_ok_and(|number: u32| number != position) {
+        let position = |site: &String| match site.parse() {
+            Ok(0) => Err(no_site(&self.topology, 0, topology.sites())),
+            Ok(position) => {
+                if let Some(named) =
+                    topology.find_site(site).ok().filter(|named| *named as u32 + 1 != position)
+                {
                     splay_reporters::warnings::note(&format!(
-                        "the site called `{site}` is site {position}, counted from 1"
+                        "sites are counted from 1 here; in --groups, `@{site}` means the site called `{site}`, which is site {}",
+                        named + 1
                     ));
                 }
                 Ok(position)
             }
-            (Err(_), Ok(0)) => Err(no_site(&self.topology, 0, topology.sites())),
-            (Err(_), Ok(position)) => Ok(position),
-            (Err(problem), Err(_)) => Err(Failure::Usage(problem)),
+            Err(_) => topology.find_site(site).map(|site| site as u32 + 1).map_err(Failure::Usage),
         };
         sites.iter().map(position).collect()
     }

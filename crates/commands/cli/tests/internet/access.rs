@@ -58,7 +58,8 @@ fn all_flows_of_a_node_share_its_uplink_and_its_downlink() {
 
 #[test]
 fn a_slow_receiver_leaves_the_rest_of_the_uplink_to_the_others() {
-    let line = "--groups hub=1:up=20Mbps,slow=1:down=4Mbps,fast=1 --latency 1ms";
+    // Whatever waits in the slow receiver's queue has used the uplink too, so that queue has to be short.
+    let line = "--groups hub=1:up=20Mbps,slow=1:down=4Mbps,fast=1 --latency 1ms --queue 10";
     let times = numbers(&simulate(&Workspace::with(FAN), line, &[]).ended(0));
     assert_last(&times[..1], 1, seconds_for(1e6, 16.0), 0.04);
     assert_last(&times[1..], 1, seconds_for(1e6, 4.0), 0.02);

@@ -175,9 +175,9 @@ fn a_long_receive_shows_its_progress_and_keeps_it_after_a_timeout() {
         end)"#,
     );
     let found = numbers(&simulate(&workspace, "-n 2 --bandwidth 200kbps", &[]).ended(0));
-    // 25,000 bytes a second, less the headers and the segment under way.
+    // 25,000 bytes a second, less the headers and the segment on each of the two links.
     assert!(
-        (21e3..24.2e3).contains(&found[0]) && (45e3..48.3e3).contains(&found[1]) && found[2] == 3e5,
+        (19.55e3..22.75e3).contains(&found[0]) && (43.55e3..46.85e3).contains(&found[1]) && found[2] == 3e5,
         "{found:?}"
     );
 }

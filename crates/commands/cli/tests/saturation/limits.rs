@@ -51,7 +51,7 @@ fn real_engines_count_overflows_too() {
         assert!((10..40).contains(&outcome.lines().len()), "{outcome:?}");
     };
     check(splay(&workspace, &format!("run {options}")));
-    check(inside(&workspace, 2, &format!("splay submit {options} --runs runs")).ended(0));
+    check(inside(&workspace, 2, &format!("splay submit {options} --wait --runs runs")).ended(0));
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn a_burst_waits_for_a_real_link() {
     let workspace = Workspace::with(BURST);
     let script = "ip link set lo up && tc qdisc add dev lo root tbf rate 5mbit burst 3000 limit 1500000 && \"$0\" run app.lua -n 2 --for 4s";
     let mut command = assert_cmd::Command::new("unshare");
-    command.args(["-rn", "sh", "-c", script]).arg(programs().join("splay")).current_dir(workspace.path());
+    command.args(["-rn", "sh", "-c", script]).arg(programs()).current_dir(workspace.path());
     assert_eq!(Outcome::of(command).ended(0).lines().len(), 400);
 }
 
@@ -159,14 +159,14 @@ fn a_plot_shows_the_modelled_cpu_of_each_seed() {
 }
 
 #[test]
-fn numbered_sites_keep_their_names() {
+fn both_of_networkxs_edge_lists_are_read() {
     let workspace = Workspace::new();
     for text in [
         "0 1 5\n1 2 20\n2 3 70\n",
         "0 1 {'weight': 5}\n1 2 {'weight': np.int64(20)}\n2 3 {'delay': '70ms', 'owner': 'a, b'}\n",
     ] {
         workspace.write("net.txt", text);
-        assert!(splay(&workspace, "topology show net.txt 2 3").out.contains("latency 70ms"), "{text}");
-        assert!(splay(&workspace, "topology show net.txt 0 2").out.contains("latency 25ms"), "{text}");
+        assert!(splay(&workspace, "topology show net.txt 3 4").out.contains("latency 70ms"), "{text}");
+        assert!(splay(&workspace, "topology show net.txt 1 3").out.contains("latency 25ms"), "{text}");
     }
 }

@@ -12,7 +12,7 @@ function work(units)
 end
 
 local function report(sent, units)
-  if units > 0 then print(sent, units * SIGNATURE, misc.time() - start) end
+  if units > 0 then print(sent, units * SIGNATURE, misc.time() - start, job.position) end
 end
 
 if transport == "datagrams" or transport == "links" then

@@ -16,10 +16,18 @@ fn compare(seed: u64) {
             let mut requests = printed(&splay(&workspace, &command));
             assert_eq!(requests.len(), 100 * clients, "splay {command}");
             requests.sort_by(|a, b| a[0].total_cmp(&b[0]));
+            if clients > 1 && ["links", "rpcq"].contains(&transport) {
+                // A busy server can't tell which of several connections received its data first, so it reads them in turn.
+                requests.sort_by(|a, b| a[2].total_cmp(&b[2]));
+                for client in 2..=nodes {
+                    let own = requests.iter().filter(|request| request[3] == client as f64);
+                    assert!(own.map(|request| request[0]).is_sorted(), "splay {command}");
+                }
+            }
             // Each call of splay.rpc opens a connection.
             let (way_there, mut free) = (if transport == "rpc" { 3.0 * LATENCY } else { LATENCY }, 0.0);
             requests.retain(|request| {
-                let [sent, work, answered] = request[..] else { panic!("{request:?}") };
+                let [sent, work, answered, _] = request[..] else { panic!("{request:?}") };
                 free = f64::max(free, sent + way_there) + work;
                 ((answered - sent) / (free + LATENCY - sent) - 1.0).abs() > 0.01
             });
@@ -35,7 +43,7 @@ fn compare(seed: u64) {
 
 #[test]
 fn replies_leave_when_they_are_finished() {
-    [0, 5].into_iter().for_each(compare);
+    [3, 5].into_iter().for_each(compare);
 }
 
 mod long {

@@ -47,7 +47,10 @@ fn flows_in_one_queue_take_as_long_as_on_linux() {
 #[test]
 fn many_senders_fill_the_queue_of_one_receiver() {
     let workspace = Workspace::with(
-        "if job.position > 1 then require('socket').udp():sendto(('x'):rep(1472), job.nodes[1].ip, 9) end",
+        "local udp = require('socket').udp()
+        if job.position > 1 then return udp:sendto(('x'):rep(1472), job.nodes[1].ip, 9000) end
+        udp:setsockname('*', 9000)
+        require('socket').sleep(1)",
     );
     splay(&workspace, "sim app.lua -n 201 --bandwidth 1Mbps --queue 10 --queueing fifo", &[]).ended(0);
     assert_eq!(

@@ -219,11 +219,11 @@ impl Driver for EmulatedDriver {
         std::mem::take(&mut self.drops)
     }
 
-    fn warning(&self) -> Option<&'static str> {
-        self.traffic.emulation().filter(|_| self.uses_links)?.links().shares.has_divided.then_some(
-            "several splayds share a limited link, and need about 0.5 s to divide it, so short transfers can finish too early; \
-             `splay sim` and `splay run` share it exactly",
-        )
+    fn warnings(&self) -> Vec<&'static str> {
+        self.traffic
+            .emulation()
+            .filter(|_| self.uses_links)
+            .map_or(Vec::new(), |network| network.links().warnings())
     }
 
     fn pause(&mut self, owner: Owner, until: Duration) {

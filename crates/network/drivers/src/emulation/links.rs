@@ -103,6 +103,8 @@ struct Mailbox {
 pub(super) struct SharedLinks {
     pub(super) links: Links<Parcel>,
     pub(super) shares: Shares,
+    /// A large datagram may have spent over a millisecond too long on a downlink.
+    has_late_fragments: bool,
     mailboxes: Vec<Mailbox>,
     seed: Seed,
     /// By sender and receiver. Never iterated.
@@ -112,7 +114,26 @@ pub(super) struct SharedLinks {
 impl SharedLinks {
     pub(super) fn new(queues: Queues, seed: Seed) -> SharedLinks {
         let (links, generators) = (Links::new(queues), FxHashMap::default());
-        SharedLinks { links, shares: Shares::default(), mailboxes: Vec::new(), seed, generators }
+        SharedLinks {
+            links,
+            shares: Shares::default(),
+            has_late_fragments: false,
+            mailboxes: Vec::new(),
+            seed,
+            generators,
+        }
+    }
+
+    pub(super) fn warnings(&self) -> Vec<&'static str> {
+        let divided = self.shares.has_divided.then_some(
+            "several splayds share a limited link, and need about 0.5 s to divide it, so short transfers can finish too early; \
+             `splay sim` and `splay run` share it exactly",
+        );
+        let late = self.has_late_fragments.then_some(
+            "splayds hand over a large datagram whole, so it can be late by up to its own time on the receiver's downlink; \
+             `splay sim` and `splay run` time each fragment",
+        );
+        divided.into_iter().chain(late).collect()
     }
 
     /// Returns the number for the new worker's tags.
@@ -131,6 +152,7 @@ impl SharedLinks {
             let idle_seconds = at.saturating_sub(self.links.busy_until(first.id)) as f64 / 1e9;
             let seconds = idle_seconds.min(8.0 * (bytes - MTU_BYTES) as f64 / upstream_bps as f64);
             bytes -= (bytes - MTU_BYTES).min((seconds * first.bits_per_second as f64 / 8.0) as usize);
+            self.has_late_fragments |= (bytes - MTU_BYTES) as u64 * 8_000 > first.bits_per_second;
         }
         let flow = match &cargo {
             Cargo::Segment(..) => Flow::of_connection(Arc::as_ptr(&tag.socket).addr() as u64),

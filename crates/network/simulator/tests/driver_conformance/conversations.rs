@@ -15,7 +15,7 @@ use splay_simulator::{NetworkConfig, TcpModel, VirtualDriver};
 
 use super::*;
 
-const CONVERSATIONS: u64 = 1500;
+const CONVERSATIONS: u64 = 2500;
 
 /// Conversations over the kernel, which take real time.
 const REAL_CONVERSATIONS: u64 = 300;
@@ -324,6 +324,16 @@ fn the_ideal_model_keeps_them() {
 #[test]
 #[ignore = "full tier: slow"]
 fn the_emulation_keeps_them() {
+    check_emulated(|network| network);
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn tunnels_keep_them() {
+    check_emulated(EmulatedNetwork::with_own_links);
+}
+
+fn check_emulated(adapt: fn(EmulatedNetwork) -> EmulatedNetwork) {
     check_on(|seed, conditions| {
         let bandwidth =
             conditions.bandwidth_bps.map_or(String::new(), |rate| format!(",bandwidth={rate}bps"));
@@ -333,7 +343,7 @@ fn the_emulation_keeps_them() {
         let nodes = [4000, 5000].map(|port| Node { ip: "127.0.0.1".into(), port });
         let network = EmulatedNetwork::new(topology, &nodes, 1, vec![0, 1], Seed::new(seed));
         let system = Box::new(VirtualDriver::new(Seed::new(seed), &NetworkConfig::default()));
-        let mut driver = EmulatedDriver::new(system, Arc::new(JobTraffic::new(0, 0, Some(network))));
+        let mut driver = EmulatedDriver::new(system, Arc::new(JobTraffic::new(0, 0, Some(adapt(network)))));
         for owner in OWNERS {
             driver.register_owner(owner, &OwnerLimits { position: owner.0 + 1, ..OwnerLimits::default() });
         }

@@ -255,15 +255,17 @@ fn arrivals_keep_the_rate_of_the_link() {
 #[test]
 fn datagrams_wait_and_are_dropped_at_the_tail() {
     // 972 bytes and their headers take 8 ms at 1 Mbps. At twice the capacity half are lost, and the others wait for ten.
+    // Then they take 8 ms on each of the two links.
     let model = ModelConfig { bandwidth_bps: Some(1_000_000), queue_packets: Some(10), ..plain() };
     let arrivals = stream_of_datagrams(&mut world(2, model), 4_000, 972, ms(4));
     assert!(arrivals.len().abs_diff(2_000) < 20, "{}", arrivals.len());
     let is_late =
-        |(_, sent, got): &(u32, Duration, Duration)| (100..=108).contains(&(*got - *sent).as_millis());
+        |(_, sent, got): &(u32, Duration, Duration)| (108..=116).contains(&(*got - *sent).as_millis());
     assert!(arrivals[1000..].iter().all(is_late));
 }
 
-/// Flows that take turns on their links get the shares of progressive filling, which the cases above check.
+/// Datagrams don't slow down, so they divide an uplink evenly, whatever happens to them later. Each downlink then gives them the
+/// shares of progressive filling, which the cases above check.
 #[test]
 fn turns_give_max_min_shares() {
     for seed in 0..20 {
@@ -286,10 +288,15 @@ fn turns_give_max_min_shares() {
                 }
             }
         }
-        let links: Vec<[usize; 2]> =
-            flows.iter().map(|&(from, to)| [from as usize, 6 + to as usize]).collect();
-        let expected = rates(&[8; 12], &links.iter().map(|links| &links[..]).collect::<Vec<_>>());
-        for (&(from, to), expected) in flows.iter().zip(expected) {
+        // Rates are scaled by 60, which makes every share of an uplink a whole number.
+        let uplink_shares =
+            flows.iter().map(|(from, _)| 480 / flows.iter().filter(|flow| flow.0 == *from).count() as u64);
+        let capacities = Vec::from_iter(uplink_shares.chain([480; 6]));
+        let links = Vec::from_iter(
+            flows.iter().enumerate().map(|(flow, &(_, to))| [flow, flows.len() + to as usize]),
+        );
+        let expected = rates(&capacities, &links.iter().map(|links| &links[..]).collect::<Vec<_>>());
+        for (&(from, to), expected) in flows.iter().zip(expected.iter().map(|rate| rate / 60.0)) {
             let found = received[&(ip(from), to)];
             assert!(
                 (found / expected - 1.0).abs() < 0.1,

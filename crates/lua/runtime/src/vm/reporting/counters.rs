@@ -118,7 +118,7 @@ impl WorkerTotals {
                 bytes: 0,
             });
         }
-        for text in drops.iter().filter_map(|(cause, _)| cause.warning()).chain(driver.warning()) {
+        for text in drops.iter().filter_map(|(cause, _)| cause.warning()).chain(driver.warnings()) {
             if self.is_new_topic(text) {
                 sink(Report::Warning { instance: 0, at, text: text.to_owned() });
             }

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::rc::Rc;
 
-use splay_tcp_model::tcp::State;
+use splay_tcp_model::tcp::{Failure, State};
 
 use super::{DialState, EmulatedStream, Surroundings};
 use crate::emulation::nanos;
@@ -26,7 +26,13 @@ impl EmulatedStream {
             self.advance(around);
         }
         match self.connection.state(self.side) {
-            State::Failed(failure) => self.fail(failure.code()),
+            State::Failed(failure) => {
+                // Only a connection that was open can be reset, and Linux still lets the server accept it.
+                if self.side == super::Server && failure == Failure::Reset && self.is_dialling() {
+                    self.dial = DialState::Open;
+                }
+                self.fail(failure.code());
+            }
             State::Open if self.is_dialling() => self.dial = DialState::Open,
             State::Listening | State::Opening
                 if self.side == super::Server && self.tunnel == Some(Tunnel::Closed) =>
