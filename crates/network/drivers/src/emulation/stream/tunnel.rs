@@ -34,9 +34,7 @@ impl EmulatedStream {
                 self.fail(failure.code());
             }
             State::Open if self.is_dialling() => self.dial = DialState::Open,
-            State::Listening | State::Opening
-                if self.side == super::Server && self.tunnel == Some(Tunnel::Closed) =>
-            {
+            State::Listening if self.side == super::Server && self.tunnel == Some(Tunnel::Closed) => {
                 self.fail(libc::ECONNRESET)
             }
             _ => {}
