@@ -25,3 +25,27 @@ fn simulated_throughput_is_the_bytes_delivered_over_the_period() {
         );
     }
 }
+
+#[test]
+fn a_stream_leaves_nothing_behind_for_the_next_test() {
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+        local rpc, traffic = require "splay.rpc", require "splay.traffic"
+        rpc.server(job.me.port)
+        traffic.start { rpc = rpc }
+        local function test(workload, length)
+          return assert(traffic.test(job.nodes[2], { workload = workload, length = length }))
+        end
+        events.run(function()
+          if job.position > 1 then return end
+          for _, workload in ipairs { "tcp_rr", "tcp_stream", "udp_stream" } do
+            test(workload, workload == "tcp_stream" and 30 or 1)
+            print(("%.4f"):format(test("udp_rr", 1).client.latency_mean))
+          end
+          os.exit(0)
+        end)"#,
+    );
+    let words = ["sim", "app.lua", "-n", "2", "--bandwidth", "1Mbps", "--for", "500s"];
+    // Two latencies of 20 ms, and 29 bytes on four links.
+    assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines(), ["0.0409"; 3]);
+}

@@ -192,6 +192,7 @@ function remote.serve(settings)
   serving[token] = result
   settings = misc.merge(settings, { host = "*" })
   settings.host, settings.control_port, settings.port = nil, control, port
+  settings.drains = not settings.control -- background load must not pause between its tests
   events.thread(function()
     result.figures, result.reason = M.serve(settings)
     result.over = true

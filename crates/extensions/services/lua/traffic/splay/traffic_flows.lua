@@ -8,7 +8,7 @@
 --- The module `splay.traffic` loads this one.
 local socket = require "socket.core"
 local events = require "splay.events"
-local now = require("splay.misc_core").now
+local now, warn = require("splay.misc_core").now, require("splay.layer_core").warn
 
 local M = {}
 
@@ -18,6 +18,9 @@ local MAGIC = string.char(0, 0, 0, 42)
 --- Rate of datagrams without the setting `rate`, in bits per second. Sending takes no time in a
 --- simulated network, so that a sender without a rate would never wait.
 local DATAGRAM_RATE = 100e6
+
+--- How long `drain` waits. The client's call for the results times out after 30 s.
+local DRAIN_SECONDS = 25
 
 local function bind(settings, port)
   local listener = assert(socket.tcp())
@@ -165,6 +168,22 @@ local function control(settings, listener)
   return ok
 end
 
+--- Waits until a stream's packets have left the network's queues, where they would distort the next
+--- test. Writing to a closed connection makes the client reset it, behind its last packet.
+local function drain(count, connections)
+  local give_up = now() + DRAIN_SECONDS
+  local gap = math.max(0.1, math.min(1, 5 / rate(count, "transactions")))
+  while now() < give_up do
+    local is_busy = count.transactions > 0 and now() - count.last < gap
+    for _, connection in ipairs(connections) do
+      if connection and connection:send("\0") then is_busy = true end
+    end
+    if not is_busy then return end
+    events.sleep(0.1)
+  end
+  warn "a traffic test left packets in a queue, which can distort the next test; shorten --queue"
+end
+
 --- Runs the server of one test.
 function M.serve(settings)
   local count, threads, sockets, connections = counter(settings), {}, {}, {}
@@ -199,12 +218,17 @@ function M.serve(settings)
     end)
   end)
   local done = ok and control(settings, sockets[1])
+  for _, connection in ipairs(connections) do
+    if connection then extend_period(count) end
+  end
+  local results = figures(count)
+  if done and settings.drains and workload:find "stream" then drain(count, connections) end
   for _, thread in ipairs(threads) do events.kill(thread) end
   for index = 1, #connections do close(index) end
   for _, one in ipairs(sockets) do one:close() end
   if not ok then return nil, (tostring(err):gsub("^.-:%d+: ", "")) end
   if not done then return nil, "control connection with 1 client(s): not there in time" end
-  return figures(count)
+  return results
 end
 
 -- A client's flows -----------------------------------------------------------------------------
