@@ -161,7 +161,9 @@ Lock.__index = Lock
 ---
 --- Threads that share the lock object exclude each other too. In a thread that has called
 --- `acquire`, `held` and `release` refer to that thread's claim. In any other thread, they refer to
---- the current holder's. The lock is released if the thread that holds it dies with an error.
+--- the current holder's. The lock is released if the thread that holds it dies with an error. If
+--- that thread finishes or is killed instead, another thread has to call `release`. A second
+--- `acquire` by the holder returns the same token, and doesn't need a second `release`.
 ---
 --- ```lua
 --- etcd.serve(2379)
