@@ -16,8 +16,9 @@ use crate::vm::raw::stack::Stack;
 /// Shorter strings are quick to compare, and longer ones would tie up too much memory.
 const LENGTHS: RangeInclusive<usize> = 64 << 10..=16 << 20;
 
-/// A block takes two entries, because the message around it is a string too.
-const MAX_STRINGS: usize = 4;
+/// A block takes two entries, because the message around it is a string too. Each entry costs several times its size, since
+/// garbage may grow in proportion to live data.
+const MAX_STRINGS: usize = 3;
 
 #[derive(Debug)]
 struct Known {
