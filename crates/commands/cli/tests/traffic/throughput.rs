@@ -46,6 +46,6 @@ fn a_stream_leaves_nothing_behind_for_the_next_test() {
         end)"#,
     );
     let words = ["sim", "app.lua", "-n", "2", "--bandwidth", "1Mbps", "--for", "500s"];
-    // Two latencies of 20 ms, and 29 bytes on four links.
-    assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines(), ["0.0409"; 3]);
+    // The first is the time on an idle path: two latencies of 20 ms, and about 1 ms on the four links.
+    assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines(), ["0.0410"; 3]);
 }

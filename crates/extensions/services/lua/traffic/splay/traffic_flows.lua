@@ -171,14 +171,15 @@ end
 --- Waits until a stream's packets have left the network's queues, where they would distort the next
 --- test. Writing to a closed connection makes the client reset it, behind its last packet.
 local function drain(count, connections)
-  local give_up = now() + DRAIN_SECONDS
+  local began = now()
   local gap = math.max(0.1, math.min(1, 5 / rate(count, "transactions")))
-  while now() < give_up do
+  while now() < began + DRAIN_SECONDS do
     local is_busy = count.transactions > 0 and now() - count.last < gap
     for _, connection in ipairs(connections) do
       if connection and connection:send("\0") then is_busy = true end
     end
-    if not is_busy then return end
+    -- Each acknowledgement has caused another reset, which is under a tenth of a segment's size.
+    if not is_busy then return events.sleep((now() - began) / 10) end
     events.sleep(0.1)
   end
   warn "a traffic test left packets in a queue, which can distort the next test; shorten --queue"
