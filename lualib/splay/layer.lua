@@ -733,7 +733,7 @@ function M.new(protocol, settings, defaults)
   if not core.is_name(name) then
     error("a layer's name has at most 20 letters, digits and `_`, not " .. tostring(name), 3)
   elseif find(name) then
-    error("a layer `" .. name .. "` runs already; give this one another `name`", 3)
+    error("a layer `" .. name .. "` is already running; give this one another `name`", 3)
   end
   for key, value in pairs(defaults) do p[key] = value end
   local given = {}

@@ -59,7 +59,7 @@ local function parse(given)
   local positions, is_listed = {}, {}
   for i, node in ipairs(given) do
     local position = position_of(node)
-    if not position then return nil, ("entry %d is no node of the job"):format(i) end
+    if not position then return nil, ("entry %d is not a node of the job"):format(i) end
     if is_listed[position] then return nil, ("node %d is listed twice"):format(position) end
     positions[i], is_listed[position] = position, true
   end

@@ -126,7 +126,7 @@ describe("send", function()
     expect(reason(me, "m", ("x"):rep(65505)):match "use a reliable link").truthy()
     expect(reason(me, "two words"):match "a kind is a name").truthy()
     expect(reason(nil, "m"):match "node expected, got nil").truthy()
-    expect(reason({ ip = "example.org", port = 1 }, "m"):match "is no IP address").truthy()
+    expect(reason({ ip = "example.org", port = 1 }, "m"):match "not an IP address").truthy()
   end)
 
   it("counts by kind", function()

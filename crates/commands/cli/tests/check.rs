@@ -199,7 +199,7 @@ fn unusual_sources() {
 fn wrong_use_is_told() {
     let workspace = Workspace::new();
     let outcome = Outcome::of(workspace.splay(&["check"])).ended(1);
-    assert_eq!(outcome.err, "splay: no file named *.lua here or below\n");
+    assert_eq!(outcome.err, "splay: no file named *.lua in this folder or its subfolders\n");
     let outcome = Outcome::of(workspace.splay(&["check", "none.lua"])).ended(3);
     assert_eq!(outcome.err, "splay: no such file: none.lua\n");
     Outcome::of(workspace.splay(&["check", "--jsonn"])).ended(2);

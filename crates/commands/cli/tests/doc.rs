@@ -21,6 +21,19 @@ fn modules_are_listed_with_what_they_are_for() {
 }
 
 #[test]
+fn the_fault_language_is_explained() {
+    let all = doc(&["faults"]).ended(0).out;
+    assert!(
+        all.contains("\n    at 1s crash {1} silently") && !all.contains("](") && !all.contains("```"),
+        "{all}"
+    );
+    let section = doc(&["partition"]).ended(0).out;
+    assert!(section.contains("at 1s partition 30%") && !section.contains("full disk"), "{section}");
+    let both = doc(&["crash"]).ended(0).out;
+    assert!(both.contains("splay.cli.crash(") && both.contains("`splay doc faults`"), "{both}");
+}
+
+#[test]
 fn a_module_lists_its_functions() {
     let out = doc(&["events"]).ended(0).out;
     assert!(out.starts_with("splay.events\n\n  Runs threads and provides events"), "{out}");
@@ -144,11 +157,11 @@ fn documents_are_written_or_the_reason_told() {
 fn unknown_names_get_near_ones() {
     let outcome = doc(&["events.wiat"]).ended(1);
     assert_eq!(outcome.out, "");
-    assert!(outcome.err.contains("nothing is called `events.wiat`; near it: events.wait"), "{outcome:?}");
+    assert!(outcome.err.contains("no entry for `events.wiat`; similar names: events.wait"), "{outcome:?}");
     assert!(doc(&["evnts"]).ended(1).err.contains("events"));
     assert!(doc(&["randompick"]).ended(1).err.contains("misc.random_pick"));
     let nothing = doc(&["qqqqqqqqqqqq"]).ended(1).err;
-    assert_eq!(nothing, "splay: nothing is called `qqqqqqqqqqqq`; `splay doc` lists the modules\n");
+    assert_eq!(nothing, "splay: no entry for `qqqqqqqqqqqq`; `splay doc` lists the modules\n");
 }
 
 #[test]

@@ -444,7 +444,7 @@ fn a_first_look_and_what_it_leaves() {
     experiment(&workspace, &["run", "calls.toml"]).ended(0);
     workspace.write("calls.toml", &EXPERIMENT.replace("[3, 6]", "3"));
     let dry = experiment(&workspace, &["clean", "calls.toml", "--dry-run"]).ended(0);
-    assert!(dry.err.contains("6 runs that no experiment asks for could be deleted"), "{dry:#?}");
+    assert!(dry.err.contains("6 runs that no experiment needs could be deleted"), "{dry:#?}");
     experiment(&workspace, &["clean", "calls.toml"]).ended(0);
     assert_eq!(runs(&workspace, "runs").len(), 6);
 }

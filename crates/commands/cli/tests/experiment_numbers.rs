@@ -195,5 +195,5 @@ fn a_factor_without_an_effect_is_named() {
     workspace
         .write("e.toml", "app = 'app.lua'\ninstances = 1\narguments = { used = [1, 10], idle = [1, 2] }\n");
     let said = Outcome::of(workspace.splay(&["experiment", "run", "e.toml"])).ended(0).err;
-    assert!(said.contains("idle` changes no metric") && !said.contains("used` changes"), "{said}");
+    assert!(said.contains("idle` has no effect") && !said.contains("used` has no effect"), "{said}");
 }

@@ -134,7 +134,7 @@ fn mistakes_in_any_form_are_named_before_the_first_run() {
         (
             "model = \"y = x\"",
             "model = \"y = x\"\npage = 1",
-            "e.toml:13: `page` is no key of a reference that is model",
+            "e.toml:13: `page` is not a valid key for a reference that is model",
         ),
         ("model = ", "modell = ", "e.toml:11: a reference has exactly one of"),
         (
@@ -206,5 +206,5 @@ fn a_run_without_an_end_and_a_changed_program_are_reported() {
     assert!(!run(&workspace, "app = \"app.lua\"\nfor = \"1h\"", &[]).ended(0).err.contains("default limit"));
     workspace.write("app.lua", "");
     let stale = Outcome::of(workspace.splay(&["experiment", "show", "e.toml"])).ended(1);
-    contains(&stale.err, &["no stored run fits the present files"]);
+    contains(&stale.err, &["no stored run matches the current files"]);
 }

@@ -153,7 +153,7 @@ fn runs_of_earlier_releases_are_shown_kept_and_packed() {
 
     study.write("weight.lua", "return 4");
     for file in ["own.toml", "real.toml"] {
-        says(&experiment(&study, &["show", file]).ended(1), "no stored run fits");
+        says(&experiment(&study, &["show", file]).ended(1), "no stored run matches");
     }
 }
 

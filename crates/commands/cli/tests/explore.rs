@@ -125,7 +125,7 @@ fn what_would_be_ignored_is_refused() {
     }
     let outcome =
         Outcome::of(workspace.splay(&["sim", "app.lua", "--schedule", "x", "--loss", "5%"])).ended(2);
-    assert!(outcome.err.contains("do not apply"), "{outcome:?}");
+    assert!(outcome.err.contains("don't apply"), "{outcome:?}");
     workspace.write("order", "# first\nwait\ndeliver 1 to 2\n");
     let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "--schedule", "order"])).ended(4);
     assert!(outcome.err.contains("order:3: `deliver 1 to 2` is neither"), "{outcome:?}");

@@ -55,7 +55,10 @@ fn faults_of_simulations_are_rejected() {
             "at 1s pause 1\nat 1s crash {1} silently\n",
             "trouble.txt:2:7: crash: only `splay sim` can do it silently",
         ),
-        ("at 1s full disk of {1}\n", "trouble.txt:1:7: full disk: a run has files of its own"),
+        (
+            "at 1s full disk of {1}\n",
+            "trouble.txt:1:7: full disk: in a real run, instances only have separate files",
+        ),
         ("at 1s bandwidth 1Mbps\n", "trouble.txt:1:7: bandwidth: only `splay sim`"),
         ("at 1s pause {9}\n", "trouble.txt:1:7: there is no node 9: the run has 2"),
     ] {

@@ -61,7 +61,7 @@ fn pinned_clients_stay_when_the_replicas_change() {
     assert!(file("6@eu-west+eu-central").ended(0).err.contains("2 of 2 values within"));
     assert!(workspace.read("runs/experiments/e/plot-1.tidy.csv").contains(",7,0.131"));
     assert!(file("6@mars").ended(4).err.contains("e.toml:6: `clients`"));
-    assert!(file("1', '100%").ended(4).err.contains("all numbers or all shares"));
+    assert!(file("1', '100%").ended(4).err.contains("all numbers or all percentages"));
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn wrong_groups_are_refused() {
         ("sim app.lua --groups a=2@eu-west --topology regions:regions=2", "is not one of us-east, us-west\n"),
         (
             "run app.lua --groups a=2@eu-west --topology regions --topology-places shuffled",
-            "cannot be shuffled",
+            "can't be shuffled",
         ),
         ("run app.lua --groups a=70000", "at most 65535 instances"),
         ("sim app.lua -n 3 --groups a=4", "`a=4` needs 4 nodes, and 3 of the job's 3 are left"),

@@ -173,7 +173,7 @@ fn an_application_shows_its_parameters() {
     let shown = splay(&workspace, &["apps", "chord"]).ended(0).out;
     assert!(shown.starts_with("Chord, a ring of nodes ") && shown.contains("\n  timeout="), "{shown}");
     let unknown = splay(&workspace, &["apps", "chrod"]).ended(2);
-    assert!(unknown.err.contains("no application is called `chrod`; did you mean chord?"), "{unknown:?}");
+    assert!(unknown.err.contains("there's no application named `chrod`; did you mean chord?"), "{unknown:?}");
 }
 
 #[test]
@@ -196,8 +196,11 @@ fn applications_are_copied_and_no_file_is_written_over() {
         workspace.read("scribe.lua").starts_with("-- Scribe, ") && workspace.read("pastry.lua") == "mine"
     );
     let outcome = splay(&workspace, &["apps", "copy", "pastry"]).ended(6);
-    assert!(outcome.err.contains("`pastry.lua`: it is there already"), "{outcome:?}");
+    assert!(outcome.err.contains("`pastry.lua`: it already exists"), "{outcome:?}");
     assert_eq!(workspace.read("pastry.lua"), "mine");
     let outcome = splay(&workspace, &["apps", "copy", "scrib"]).ended(2);
-    assert!(outcome.err.contains("no application is called `scrib`; did you mean scribe?"), "{outcome:?}");
+    assert!(
+        outcome.err.contains("there's no application named `scrib`; did you mean scribe?"),
+        "{outcome:?}"
+    );
 }

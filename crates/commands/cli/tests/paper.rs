@@ -142,7 +142,7 @@ fn a_wrong_table_is_named_with_its_line() {
         ("colums = 'delay'", "18: unknown key `colums` of a table; did you mean `columns`?"),
         (
             "columns = 'delay'\nrows = 'client'",
-            "17: `client` is no factor of this file; did you mean `clients`?",
+            "17: `client` is not a factor in this file; did you mean `clients`?",
         ),
         ("columns = 'delay'\nrows = 'clients'", "17: the levels of `protocol` ("),
         ("columns = 'delay'\nrows = 'clients'\nacross = 'clients'", "17: the table names `clients` twice"),

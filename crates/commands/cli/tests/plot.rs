@@ -107,7 +107,7 @@ fn nothing_to_draw_is_told() {
         assert_eq!(outcome.err, expected);
     }
     let outcome = Outcome::of(workspace.splay(&["plot", "other"])).ended(3);
-    let expected = "splay: no run `other`: neither a folder of results nor an application in runs\n";
+    let expected = "splay: no run `other`: neither a results folder nor an application in runs\n";
     assert_eq!(outcome.err, expected);
     workspace.write("view.json", "{");
     let outcome = Outcome::of(workspace.splay(&["plot", "view.json"])).ended(3);

@@ -349,7 +349,7 @@ fn taken_ports_and_impossible_numbers() {
     let words = ["run", "app.lua", "-n", "3", "--first-port", &first.to_string()];
     let outcome = Outcome::of(workspace.splay(&words)).ended(5);
     assert!(
-        outcome.err.contains(&format!("port {taken} is taken (tcp, wanted by instance 2)")),
+        outcome.err.contains(&format!("port {taken} is taken (tcp, needed by instance 2)")),
         "{outcome:?}"
     );
     let words = ["run", "app.lua", "-n", "3", "--first-port", "65534"];

@@ -8,7 +8,7 @@ fn common_startup_errors_are_printed_once() {
     let outcome = workspace.run(5, &["--", "fanot=1"]).ended(1);
     let lines: Vec<&str> = outcome.err.lines().collect();
     let expected = "splay: unknown parameter `fanot`; did you mean `fanout`? there are: fanout (2)";
-    assert_eq!(lines[0], format!("{expected} (said by all 5 instances)"));
+    assert_eq!(lines[0], format!("{expected} (reported by all 5 instances)"));
     assert!(lines[1].starts_with("splay: 5 instances in ") && lines[1].ends_with(": 5 error"), "{outcome:?}");
     assert!(lines.len() == 3 && lines[2].starts_with("splay: results in "), "{outcome:?}");
     // The files contain everything.
@@ -22,7 +22,7 @@ fn common_startup_errors_are_printed_once() {
     let outcome = workspace.run(3, &[]).ended(1);
     assert!(outcome.err.contains("[1]") && !outcome.err.contains("[2]"), "{outcome:?}");
     assert!(outcome.err.contains("app.lua:2: attempt to index"), "{outcome:?}");
-    assert!(outcome.err.contains("\nsplay: said by all 3 instances\n"), "{outcome:?}");
+    assert!(outcome.err.contains("\nsplay: reported by all 3 instances\n"), "{outcome:?}");
 
     // After other output, an error is still shown once, with the number of its repetitions at the end.
     workspace.write("app.lua", "print('x') error('no', 0)");
@@ -110,8 +110,8 @@ fn an_instance_that_lives_on_without_its_first_thread_is_told() {
          events.sleep(0.1)\n  error('gone')\nend)",
     );
     let outcome = workspace.run(2, &["--for", "1s"]).ended(1);
-    let expected = "events.run had started this thread; the instance continues, because a server or other threads still \
-                run (exit status 1 at the end)";
+    let expected = "events.run had started this thread; the instance continues, because a server or other threads are still \
+                running (exit status 1 at the end)";
     let expected =
         |line: &&str| [1, 2].iter().any(|instance| without_instance(line, *instance) == Some(expected));
     assert_eq!(outcome.err.lines().filter(expected).count(), 1, "{outcome:?}");

@@ -113,7 +113,7 @@ fn several_instances_write_files_of_their_own() {
 fn verify_finds_the_first_difference() {
     let workspace = Workspace::with(TALK);
     let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "4", "--verify"])).ended(0);
-    assert!(outcome.err.starts_with("splay: twice the same: "), "{outcome:?}");
+    assert!(outcome.err.starts_with("splay: both runs are identical: "), "{outcome:?}");
     workspace.write(
         "app.lua",
         "require 'splay.base' events.run(function() events.sleep(job.position) \
@@ -131,7 +131,7 @@ fn verify_compares_samples_and_random_numbers() {
     let workspace = Workspace::new();
     for (code, message) in [
         ("require 'splay.measure'('delay', nanoseconds, 'a key')", "measured delay "),
-        ("for _ = 1, nanoseconds % 1000 do math.random() end", "other numbers of math.random"),
+        ("for _ = 1, nanoseconds % 1000 do math.random() end", "different results from math.random"),
     ] {
         workspace.write(
             "app.lua",

@@ -153,8 +153,7 @@ fn files_that_do_not_get_to_their_results_fail() {
     test(&workspace, &["none_test.lua"]).ended(3);
     workspace.write("x.lua", "print(job.position)");
     workspace.write("y.lua", "print(job.position)");
-    let expected =
-        "splay: x.lua is no test: the name of a test file ends in _test.lua; did you mean x_test.lua?\n";
+    let expected = "splay: x.lua is not a test: test file names end in _test.lua; did you mean x_test.lua?\n";
     assert_eq!(test(&workspace, &["x.lua"]).ended(2).err, expected);
     assert!(test(&workspace, &["y.lua"]).ended(2).err.contains("; `splay run y.lua` runs an application"));
     assert!(Outcome::of(Workspace::new().splay(&["test"])).ended(1).err.contains("no file named *_test.lua"));

@@ -344,7 +344,7 @@ fn refusals_are_one_line_and_a_status() {
         "splay: refused: ",
         "accepts 67.1 MB (its option max_upload_bytes)",
         "failed",
-        "nothing listens there",
+        "nothing is listening there",
         "than the one that was trusted",
         "say --fingerprint ",
         "enough of it",

@@ -184,7 +184,7 @@ fn a_splayd_that_has_crashed_is_named_beside_the_results() {
     let outcome = inside(&workspace, 2, script).ended(0);
     assert_eq!(outcome.out, "all 16\nother 0\n", "{outcome:#?}");
     for line in [
-        "splay: --instance: the job's last instance is 2\nsplay: the job has not ended",
+        "splay: --instance: the job's last instance is 2\nsplay: the job is still running",
         "splay: splayd-1 failed or fell silent during the job",
     ] {
         assert!(outcome.err.contains(line), "{line}: {outcome:#?}");

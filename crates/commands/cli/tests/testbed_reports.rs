@@ -187,7 +187,7 @@ fn a_full_log_is_a_flaw_only_if_it_loses_samples() {
     submit(&workspace, "-n 1 --max-log 1000").ended(0);
     assert_eq!(
         workspace.summary()["warnings"],
-        json!(["an instance has met the limit max_log_bytes of 1000"])
+        json!(["an instance reached the limit max_log_bytes of 1000"])
     );
     let workspace = program(&format!("{chatter} measure.record('late', 1)"));
     submit(&workspace, "-n 1 --max-log 1000").ended(16);

@@ -77,7 +77,7 @@ fn a_login_asks_whom_to_trust_and_hides_the_password() {
     let mut accepting = terminal(&workspace, &["login", &up.url, "-u", "ann", "--name", "lab"]);
     accepting.shows("[y/N] ");
     accepting.type_keys("y\r");
-    accepting.shows("Password of ann at https://127.0.0.1:");
+    accepting.shows("Password for ann at https://127.0.0.1:");
     accepting.type_keys("long-enough\r");
     accepting.shows("logged in to lab (https://127.0.0.1:");
     accepting.ends(0);
@@ -85,7 +85,7 @@ fn a_login_asks_whom_to_trust_and_hides_the_password() {
 
     // The certificate is trusted after the first login. Ctrl-C restores the echo of the terminal.
     let mut given_up = terminal(&workspace, &["login", "lab"]);
-    given_up.shows("Password of ann at ");
+    given_up.shows("Password for ann at ");
     assert!(!given_up.echoes(), "hidden as soon as there is a question");
     given_up.type_keys("long-en\x03");
     given_up.ends(130);
@@ -93,7 +93,7 @@ fn a_login_asks_whom_to_trust_and_hides_the_password() {
 
     // A wrong password has its own message.
     let mut again = terminal(&workspace, &["login", "lab"]);
-    again.shows("Password of ann at ");
+    again.shows("Password for ann at ");
     again.type_keys("wrong-password\r");
     again.shows("user or password is wrong");
     again.ends(8);
@@ -103,7 +103,7 @@ fn a_login_asks_whom_to_trust_and_hides_the_password() {
     let mut change = terminal(&workspace, &["users", "password"]);
     change.shows("Current password: ");
     change.type_keys("long-enough\r");
-    change.shows("New password of ann: ");
+    change.shows("New password for ann: ");
     change.type_keys("longer-than-enough\r");
     change.shows("password of ann changed; all sessions of ann have ended: log in again");
     change.ends(0);

@@ -53,8 +53,8 @@ pub enum Failure {
     Lists(#[from] ListError),
     /// Another process uses a port of the run.
     #[error(
-        "port {port} is taken ({transport}, wanted by instance {instance}): end what uses it, or \
-         choose other ports with --first-port (without it, free ones are found)"
+        "port {port} is taken ({transport}, needed by instance {instance}): stop the program that's using it, or \
+         choose other ports with --first-port (omit it to use free ports)"
     )]
     PortTaken {
         port: u16,
@@ -75,7 +75,7 @@ pub enum Failure {
         reserved: ReservedPorts,
     },
     /// A port cannot be bound, although it is free.
-    #[error("port {port} cannot be used ({transport}, wanted by instance {instance}): {source}")]
+    #[error("port {port} cannot be used ({transport}, needed by instance {instance}): {source}")]
     Port {
         port: u16,
         /// `tcp` or `udp`.
@@ -292,7 +292,7 @@ impl From<splay_services::Failure> for Failure {
 fn advice(code: ErrorCode) -> &'static str {
     match code {
         ErrorCode::Unauthorized => " (see `splay login --help`)",
-        ErrorCode::Unavailable => " (try again in a while)",
+        ErrorCode::Unavailable => " (try again later)",
         _ => "",
     }
 }

@@ -80,10 +80,12 @@ pub fn advice(path: &Path) -> String {
         return String::new();
     }
     match (path.extension().is_some(), find(&name)) {
-        (true, Some(_)) => format!("; `{name}`, without .lua, is the application that comes with splay"),
+        (true, Some(_)) => format!("; `{name}`, without .lua, is the bundled application"),
         (true, None) => String::new(),
         (false, _) => match &similar_names(&name)[..] {
-            [] => "; no application has this name either (`splay apps` lists them)".to_owned(),
+            [] => {
+                "; there's no bundled application with this name either (`splay apps` lists them)".to_owned()
+            }
             near => {
                 format!("; did you mean the application {}? (`splay apps` lists them)", near.join(" or "))
             }
@@ -280,7 +282,7 @@ fn store(folder: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
     // Another user's folder could change under a program.
     if fs::metadata(folder)?.uid() != rustix::process::getuid().as_raw() {
-        return Err(io::Error::new(io::ErrorKind::PermissionDenied, "the folder is another user's"));
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, "the folder belongs to another user"));
     }
     for &(name, content) in bundled_files() {
         let path = folder.join(name);

@@ -180,8 +180,7 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<PathBuf, Ve
     files.insert("README.md".into(), readme.into_bytes());
     for (path, content) in sources.files {
         if files.insert(path.clone(), content).is_some() {
-            let message =
-                format!("{}: the archive has a file of its own with this name: rename it", path.display());
+            let message = format!("{}: the archive reserves this name; rename the file", path.display());
             return Err(Failure::Usage(message));
         }
     }

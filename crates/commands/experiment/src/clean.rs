@@ -79,7 +79,7 @@ pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode
         }
     }
     let what = if args.dry_run { "could be deleted" } else { "deleted" };
-    print_status(&format!("{count} runs that no experiment asks for {what}: {:.1} MB", bytes as f64 / 1e6));
+    print_status(&format!("{count} runs that no experiment needs {what}: {:.1} MB", bytes as f64 / 1e6));
     Ok(ExitCode::SUCCESS)
 }
 

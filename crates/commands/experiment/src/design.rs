@@ -82,7 +82,7 @@ impl Design {
     pub fn require(&self, name: &str) -> Result<&Levels, String> {
         self.levels(name).ok_or_else(|| {
             let hint = most_similar(name, self.names()).map(|near| format!("; did you mean `{near}`?"));
-            format!("`{name}` is no factor of this file{}", hint.unwrap_or_default())
+            format!("`{name}` is not a factor in this file{}", hint.unwrap_or_default())
         })
     }
 

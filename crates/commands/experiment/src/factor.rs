@@ -102,8 +102,10 @@ impl Factor {
         let level = |level_name: Option<String>, value: &DeValue<'_>| {
             let text = text_of(value).ok_or_else(|| {
                 let is_nested = level_name.is_some() && matches!(value, DeValue::Table(_));
-                let hint = if is_nested { "; a name with a point needs quotes: \"v1.2\" = ..." } else { "" };
-                lines.error(line, format!("`{name}`: a level is a text, a number, true or false{hint}"))
+                let hint =
+                    if is_nested { "; a name that contains a dot needs quotes: \"v1.2\" = ..." } else { "" };
+                lines
+                    .error(line, format!("`{name}`: a level must be a string, a number, true or false{hint}"))
             })?;
             if role == Role::Engine && Engine::named(&text).is_none() {
                 return Err(
@@ -117,7 +119,9 @@ impl Factor {
         };
         let mut levels = match value.get_ref() {
             DeValue::Array(items) if role == Role::Group && mixes_shares_and_numbers(items) => {
-                return Err(lines.error(line, format!("`{name}`: the levels are all numbers or all shares")));
+                return Err(
+                    lines.error(line, format!("`{name}`: the levels must be all numbers or all percentages"))
+                );
             }
             DeValue::Array(items) => {
                 let different = without_equal_numbers(items, role);

@@ -432,7 +432,7 @@ only = { instances = 20, churn = "none" }
             (
                 "by = \"protocol\"",
                 "by = \"protocoll\"",
-                "11: `protocoll` is no factor of this file; did you mean `protocol`?",
+                "11: `protocoll` is not a factor in this file; did you mean `protocol`?",
             ),
             (
                 "only = { instances = 20, churn = \"none\" }",
@@ -472,7 +472,11 @@ only = { instances = 20, churn = "none" }
                 "over = 'nodes'\nmessages = 0\ncdf = ",
                 "17: `messages` must be a whole number above 0",
             ),
-            ("cdf = ", "over = 'nodes'\nmessages = 'count'\ncdf = ", "17: `messages`: `count` is no factor"),
+            (
+                "cdf = ",
+                "over = 'nodes'\nmessages = 'count'\ncdf = ",
+                "17: `messages`: `count` is not a factor",
+            ),
             (
                 "cdf = ",
                 "over = 'nodes'\nmessages = 'protocol'\ncdf = ",
@@ -485,7 +489,11 @@ only = { instances = 20, churn = "none" }
             ),
             ("cdf = ", "bin = 2\ncdf = ", "18: `bin` needs `histogram`"),
             ("cdf = ", "log = \"z\"\ncdf = ", "18: `log` must be one of \"x\", \"y\", \"xy\", not \"z\""),
-            ("cdf = ", "x_range = [3, 1]\ncdf = ", "18: `x_range` must be two numbers, the least first"),
+            (
+                "cdf = ",
+                "x_range = [3, 1]\ncdf = ",
+                "18: `x_range` must be two numbers, the smaller one first",
+            ),
             ("cdf = ", "x_range = [1, \"a\", 3]\ncdf = ", "18: `x_range` must be two numbers"),
             ("cdf = ", "along = \"instances\"\ncdf = ", "17: `along` needs a metric in `x` and in `y`"),
             ("cdf = ", "warm_up = \"soon\"\ncdf = ", "18: `warm_up`: `soon` is not a duration"),
@@ -493,7 +501,7 @@ only = { instances = 20, churn = "none" }
             (
                 "x = \"instances\"",
                 "x = \"hops\"",
-                "11: `hops` is no factor of this file (a metric as `x` needs `along`)",
+                "11: `hops` is not a factor in this file (a metric as `x` needs `along`)",
             ),
             ("cdf = ", "tolerance = 1\ncdf = ", "17: `tolerance` needs a `reference`"),
             (

@@ -388,7 +388,7 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
     }
     if report.records.is_empty() {
         let state = if loaded.store.has_runs() {
-            "no stored run fits the present files"
+            "no stored run matches the current files"
         } else {
             "no run has finished yet"
         };
@@ -410,9 +410,12 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
     std::io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     let failed = report.records.iter().filter(|record| !record.succeeded()).count();
     if failed > 0 {
-        print_status(&format!(
-            "{failed} runs failed and are excluded from the means; the report has their commands"
-        ));
+        print_status(&match failed {
+            1 => "1 run failed and is excluded from the means; the report shows how to repeat it".to_owned(),
+            _ => format!(
+                "{failed} runs failed and are excluded from the means; the report shows how to repeat them"
+            ),
+        });
     }
     if let Some(text) = report.check_summary() {
         print_status(&text);

@@ -68,9 +68,10 @@ impl Origin {
             _ => return Err(wrong("a reference has exactly one of `published`, `model` and `unverified`")),
         };
         match texts.pop_first() {
-            Some((key, (line, _))) => {
-                Err(lines.error(line, format!("`{key}` is no key of a reference that is {}", origin.kind())))
-            }
+            Some((key, (line, _))) => Err(lines.error(
+                line,
+                format!("`{key}` is not a valid key for a reference that is {}", origin.kind()),
+            )),
             None => Ok(origin),
         }
     }

@@ -81,7 +81,7 @@ impl OwnTestbed {
         if repeats >= MAX_REPEATS {
             let give_up = |loss| {
                 Failure::Testbed(format!(
-                    "{loss}; giving up after {repeats} retries of one run; the same command continues"
+                    "{loss}; giving up after {repeats} retries of one run; run the same command to resume"
                 ))
             };
             return self.loss.as_ref().map_or(Ok(None), |loss| Err(give_up(loss)));
@@ -121,7 +121,7 @@ pub fn await_machines<T>(
         };
         if begun.elapsed() > RECONNECT_TIMEOUT {
             return Err(Failure::Testbed(format!(
-                "gave up after {minutes} minutes, but the same command continues: {why}"
+                "gave up after {minutes} minutes, but you can resume with the same command: {why}"
             )));
         }
         if pause == PAUSES.0 {

@@ -249,8 +249,10 @@ impl Plot {
                     ranges.insert(
                         &name[..1],
                         range(value).ok_or_else(|| {
-                            lines
-                                .error(at, format!("`{name}` must be two numbers, the least first: [0, 1.5]"))
+                            lines.error(
+                                at,
+                                format!("`{name}` must be two numbers, the smaller one first: [0, 1.5]"),
+                            )
                         })?,
                     );
                 }

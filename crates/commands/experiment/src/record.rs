@@ -144,7 +144,7 @@ pub fn store_lost_run(
     deaths: u32,
     counts: impl Fn() -> bool,
 ) -> Result<RunRecord, Failure> {
-    let why = format!("{deaths} processes were killed while they executed it: out of memory?");
+    let why = format!("{deaths} processes were killed while running it: out of memory?");
     let folder = loaded.store.aside(&run.key())?;
     let mut record = new_record(loaded, run, (SIGNAL_STATUS + SIGKILL) as u8, Some(why));
     add_program(loaded, run, &folder, &mut record)?;

@@ -335,9 +335,9 @@ impl Execution<'_> {
                 self.release(run)?;
             }
             Action::Discard(run) => self.release(run)?,
-            Action::NameHolder(holder) => {
-                self.progress.print(&format!("{holder} executes some of the runs; this one does the others"))
-            }
+            Action::NameHolder(holder) => self
+                .progress
+                .print(&format!("{holder} is working on some of the runs; this process will do the rest")),
             Action::CheckFirst => {
                 signals.has_runs.store(false, Ordering::SeqCst);
                 check_first(loaded)?.iter().for_each(|line| self.progress.print(line));

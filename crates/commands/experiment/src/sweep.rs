@@ -142,7 +142,7 @@ impl<'a> Sweep<'a> {
             executed =
                 Executed { runs: executed.runs + runs, failed: executed.failed + failed, was_interrupted };
             if was_interrupted {
-                print_status("interrupted; the same command continues");
+                print_status("interrupted; run the same command to resume");
                 break;
             }
         }

@@ -158,7 +158,7 @@ impl TableSpec {
 
 impl Label {
     fn read(value: &DeValue<'_>) -> Result<Label, String> {
-        let form = "a label is a text or { label = \"latency\", unit = \"ms\", times = 1000 }; \
+        let form = "a label must be a string or { label = \"latency\", unit = \"ms\", times = 1000 }; \
                     a metric such as \"hops.p99\" needs quotes";
         let DeValue::Table(keys) = value else {
             return Ok(Label { text: Some(text_of(value).ok_or(form)?), ..Label::default() });

@@ -32,10 +32,7 @@ pub fn print(warnings: Vec<String>, of_runs: Vec<String>) -> Vec<String> {
         print_status(warning);
     }
     if of_runs.len() > MAX_PRINTED_WARNINGS {
-        print_status(&format!(
-            "the report lists {} more warnings of runs",
-            of_runs.len() - MAX_PRINTED_WARNINGS
-        ));
+        print_status(&format!("the report lists {} more warnings", of_runs.len() - MAX_PRINTED_WARNINGS));
     }
     [warnings, of_runs].concat()
 }
@@ -222,8 +219,9 @@ fn warn_of_equal_samples(records: &[RunRecord], warnings: &mut Vec<String>) {
     if equal > 0 {
         let part =
             if equal < all { format!(" in {equal} of {all} combinations of levels") } else { String::new() };
-        warnings
-            .push(format!("note: all seeds gave the same samples{part}, so ± 0 is no measure of precision"));
+        warnings.push(format!(
+            "note: all seeds gave the same samples{part}, so ± 0 says nothing about precision"
+        ));
     }
 }
 
@@ -237,7 +235,7 @@ fn warn_of_idle_factors(records: &[RunRecord], warnings: &mut Vec<String>) {
         }
         let mut pairs = by_other_levels.values().flat_map(|runs| runs.windows(2)).peekable();
         if pairs.peek().is_some() && pairs.all(|pair| pair[0] == pair[1]) {
-            warnings.push(format!("note: `{factor}` changes no metric of any run; does the program use it?"));
+            warnings.push(format!("note: `{factor}` has no effect on any metric; does the program use it?"));
         }
     }
 }

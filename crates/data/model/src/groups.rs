@@ -52,7 +52,7 @@ impl Groups {
         let add = |sum: u32, group: &Group| match group.size {
             Size::Count(count) => Ok(sum.saturating_add(count)),
             Size::Share(_) => {
-                Err(format!("`{group}` is a share, so the job needs a number of instances: give -n"))
+                Err(format!("`{group}` is a percentage, so you need to set the number of instances with -n"))
             }
         };
         if instances > 1 { Ok(instances) } else { Ok(groups.iter().try_fold(0, add)?.max(1)) }
@@ -313,9 +313,9 @@ mod tests {
             ("a b=4", 1, "`a b=4` is not a group"),
             ("a=0.2", 9, "the size `0.2` is neither"),
             ("a=120%", 9, "is not from 0 to 1"),
-            ("a=1@", 9, "`a=1@` lacks the name of a site"),
+            ("a=1@", 9, "`a=1@` is missing a site name"),
             ("a=1,a=2", 9, "two groups have the name `a`"),
-            ("a=20%", 1, "`a=20%` is a share, so the job needs a number of instances"),
+            ("a=20%", 1, "`a=20%` is a percentage, so you need to set the number of instances"),
             ("a=6,b=50%", 10, "`b=50%` needs 5 nodes, and 4 of the job's 10 are left"),
         ] {
             let error = groups(text, instances).unwrap_err();

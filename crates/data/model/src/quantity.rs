@@ -102,7 +102,7 @@ pub fn unit_seconds(unit: &str) -> Option<f64> {
 
 /// Parses `1%` or `0.01` as a number from 0 to 1.
 pub fn share(text: &str) -> Result<f64, String> {
-    let error = || format!("`{text}` is not a share such as 1% or 0.01");
+    let error = || format!("`{text}` is not a fraction such as 1% or 0.01");
     let (number, percent) = match text.trim().strip_suffix('%') {
         Some(number) => (number.trim(), true),
         None => (text.trim(), false),
@@ -112,7 +112,7 @@ pub fn share(text: &str) -> Result<f64, String> {
     if (0.0..=1.0).contains(&value) {
         Ok(value)
     } else {
-        Err(format!("the share `{text}` is not from 0 to 1 (0% to 100%)"))
+        Err(format!("the share `{text}` must be between 0 and 1 (0% and 100%)"))
     }
 }
 

@@ -178,8 +178,7 @@ pub struct ResourceUsage {
 }
 
 /// Hint that follows a [`Report::ThreadDied`] with `lives_on`.
-pub const INSTANCE_CONTINUES: &str =
-    "events.run had started this thread; the instance continues, because a server or other threads still run";
+pub const INSTANCE_CONTINUES: &str = "events.run had started this thread; the instance continues, because a server or other threads are still running";
 
 /// A sample of `splay.measure`.
 #[derive(Debug, Clone, PartialEq)]

@@ -169,7 +169,9 @@ impl Worker {
         let halt = Halt::default();
         let watchdog = config.slice.and_then(|slice| {
             Watchdog::start(slice, activity.clone(), halt.clone())
-                .inspect_err(|error| tracing::warn!(%error, "no watchdog: endless loops are not cut"))
+                .inspect_err(
+                    |error| tracing::warn!(%error, "no watchdog: endless loops won't be interrupted"),
+                )
                 .ok()
         });
         Worker {

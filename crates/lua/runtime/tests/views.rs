@@ -163,7 +163,7 @@ fn other_globals_called_view_mean_nothing() {
 
 #[test]
 fn errors_name_their_field_and_other_fields_are_read() {
-    let waits = "it waits, which functions of `view` may not";
+    let waits = "it waits, which `view` functions aren't allowed to do";
     assert_eq!(trouble("links = function() events.sleep(1) end"), format!("view.links: {waits}"));
     assert_eq!(trouble("links = function() coroutine.yield() end"), format!("view.links: {waits}"));
     assert_eq!(trouble("label = function() os.exit(3) end"), format!("view.label: {waits}"));
@@ -171,7 +171,7 @@ fn errors_name_their_field_and_other_fields_are_read() {
     assert_eq!(trouble("id = function() error({}) end"), "view.id: (error object is a table value)");
     assert_eq!(trouble("id = {}"), "view.id: number or text of digits expected, got table");
     assert_eq!(trouble("id = 'xyz'"), "view.id: \"xyz\" is neither a decimal nor a hexadecimal number");
-    assert_eq!(trouble("id = -1"), "view.id: -1 is no position on a ring");
+    assert_eq!(trouble("id = -1"), "view.id: -1 is not a ring position");
     assert_eq!(trouble("size = 0"), "view.size: 0 is not a size");
     assert_eq!(trouble("links = 3"), "view.links: table of nodes expected, got number");
     assert_eq!(trouble("links = { {}, {} }"), "view.links: a link is a node, or a table with nodes in `to`");

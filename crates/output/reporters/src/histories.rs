@@ -51,7 +51,7 @@ impl fmt::Display for Undecided {
             f,
             "written values differ and fewer clients call at the same time, or call `fail()` if an operation "
         )?;
-        write!(f, "surely had no effect")
+        write!(f, "definitely had no effect")
     }
 }
 

@@ -36,4 +36,9 @@ pub trait Reporter: Send {
 
     /// Called once at the end of the run.
     fn finish(&mut self, run_state: &RunState) -> Result<(), ReporterError>;
+
+    /// Called after `finish`, once the engine has printed its own statistics.
+    fn print_verdict(&mut self, _run_state: &RunState) -> Result<(), ReporterError> {
+        Ok(())
+    }
 }

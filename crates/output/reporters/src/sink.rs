@@ -135,8 +135,19 @@ impl RunSink {
         self.finish()
     }
 
-    /// Judges the checks that need the complete run, and writes the remaining files. Returns the run's exit status.
+    /// Ends the run's output and results. Returns its exit status.
     pub fn finish(&mut self) -> Result<u8, WriteError> {
+        let status = self.write_results();
+        self.print_verdict();
+        status
+    }
+
+    pub fn print_verdict(&mut self) {
+        self.tell_reporters(|reporter, state| reporter.print_verdict(state));
+    }
+
+    /// Judges the checks that need the complete run, and writes the remaining files. Returns the run's exit status.
+    pub fn write_results(&mut self) -> Result<u8, WriteError> {
         let found = self.state.conclude(self.check_time).to_vec();
         for Violation { at, instance, name, message, .. } in found {
             self.publish(&Event { at, what: EventKind::Violated { instance, name, message } });

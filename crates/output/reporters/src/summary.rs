@@ -85,7 +85,7 @@ fn endings(run_state: &RunState) -> String {
 }
 
 /// The summary on the terminal. If `failures_shown`, it leaves out the reasons of failed instances.
-pub fn short_summary(run_state: &RunState, folder: &Path, failures_shown: bool) -> String {
+pub fn short_summary(run_state: &RunState, failures_shown: bool) -> String {
     let mut text = String::new();
     let measures = run_state.measures().table(run_state.latest());
     text.extend(measures.iter().take(MAX_MEASURE_LINES).map(|line| format!("splay: {line}\n")));
@@ -117,6 +117,12 @@ pub fn short_summary(run_state: &RunState, folder: &Path, failures_shown: bool) 
         Some((number, format!("{what}: {first}")))
     });
     list_messages(&mut text, threads, "lost threads");
+    text
+}
+
+/// The last lines on the terminal: what the checks found, and where the results are.
+pub fn verdict(run_state: &RunState, folder: &Path) -> String {
+    let mut text = String::new();
     for line in run_state.checks().results_line().into_iter().chain(closing_warnings(run_state)) {
         let _ = writeln!(text, "splay: {line}");
     }
@@ -181,12 +187,15 @@ fn seconds_text(duration: Duration) -> String {
     }
 }
 
-/// Summarizes churn: `62 events, late by 0.2 ms (median), 1.1 ms (p99), 1.4 ms (most)`.
+/// Summarizes churn: `62 events, late by 0.2 ms (median), 1.1 ms (p99), 1.4 ms (max)`.
 fn churn_line(run_state: &RunState) -> Option<String> {
     let delays = run_state.lateness()?;
+    if delays.max == 0.0 {
+        return Some(format!("{} events", delays.count));
+    }
     let ms = |seconds: f64| format!("{:.1} ms", seconds * 1e3);
     let (p50, p99, max) = (ms(delays.p50), ms(delays.p99), ms(delays.max));
-    Some(format!("{} events, late by {p50} (median), {p99} (p99), {max} (most)", delays.count))
+    Some(format!("{} events, late by {p50} (median), {p99} (p99), {max} (max)", delays.count))
 }
 
 /// The text of summary.txt.

@@ -18,7 +18,7 @@ use crate::instance_set::InstanceSet;
 use crate::repeats::{Repeats, SharedLines};
 use crate::reporter::{Reporter, ReporterError};
 use crate::run_state::{RunState, first_line};
-use crate::summary::{instances, short_summary};
+use crate::summary::{instances, short_summary, verdict};
 
 /// Selects the output on the terminal.
 #[derive(Debug, Clone)]
@@ -259,7 +259,7 @@ impl Terminal {
             | EventKind::Checked { .. }
             | EventKind::Measured { .. }
             | EventKind::Counted { .. }
-| EventKind::Layer { .. }
+            | EventKind::Layer { .. }
             | EventKind::Sent { .. }
             | EventKind::Call { .. } => {
                 return Ok(false);
@@ -303,7 +303,7 @@ impl Terminal {
         };
         let all = match kept.len() {
             1 => String::new(),
-            count => format!(" (said by all {count} instances)"),
+            count => format!(" (reported by all {count} instances)"),
         };
         match kept.into_iter().min_by_key(|(instance, ..)| *instance) {
             Some((_, _, EndReason::Error(message))) if !has_position(first_line(&message)) => {
@@ -448,8 +448,14 @@ impl Reporter for Terminal {
         // The summary has the errors and ends that were only counted.
         self.shared.remaining().iter().try_for_each(|line| self.command_line(line))?;
         self.select_stream(OutputStream::Err)?;
-        let summary = short_summary(run_state, &self.folder, matches!(self.startup, Startup::Printed));
+        let summary = short_summary(run_state, matches!(self.startup, Startup::Printed));
         self.buffer.extend_from_slice(summary.as_bytes());
         self.flush().and(flushed)
+    }
+
+    fn print_verdict(&mut self, run_state: &RunState) -> Result<(), ReporterError> {
+        self.select_stream(OutputStream::Err)?;
+        self.buffer.extend_from_slice(verdict(run_state, &self.folder).as_bytes());
+        self.flush()
     }
 }

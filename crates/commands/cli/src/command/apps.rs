@@ -125,7 +125,7 @@ fn copy(name: &str) -> Result<String, Failure> {
                 .map_err(|source| Failure::Write { path: folder.to_owned(), source })?;
         }
         match path.symlink_metadata() {
-            Ok(_) => writeln!(text, "kept:    {}, which is there already", path.display()),
+            Ok(_) => writeln!(text, "kept:    {}, which already exists", path.display()),
             Err(_) => {
                 let write = std::fs::write(path, splay_common::shipped::file(name).expect("a bundled file"));
                 write.map_err(|source| Failure::Write { path: path.to_owned(), source })?;
@@ -141,5 +141,5 @@ fn copy(name: &str) -> Result<String, Failure> {
 fn unknown(name: &str) -> String {
     let near = similar_names(name);
     let hint = if near.is_empty() { String::new() } else { format!("; did you mean {}?", near.join(" or ")) };
-    format!("no application is called `{name}`{hint} (`splay apps` lists them)")
+    format!("there's no application named `{name}`{hint} (`splay apps` lists them)")
 }

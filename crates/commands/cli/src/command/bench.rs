@@ -42,7 +42,7 @@ pub fn execute(BenchArgs { interface, module }: BenchArgs) -> Result<ExitCode, F
     if !keep_or_write(&program, &format!("require \"{name}\"\n{bench}.run \"{name}\"\n"))?.contains(&bench) {
         let (program, experiment) = (program.display(), experiment.display());
         return Err(Failure::Usage(format!(
-            "{program} is no bench of `{interface}`; remove it and {experiment}"
+            "{program} is not a bench for `{interface}`; remove it and {experiment}"
         )));
     }
     let plan = keep_or_write(&experiment, &experiment_of(&interface, name))?;
@@ -69,7 +69,10 @@ fn module_name(module: &Path) -> Result<&str, Failure> {
         |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
     let name = module.file_stem().and_then(|name| name.to_str()).filter(is_name);
     name.ok_or_else(|| {
-        Failure::Usage(format!("{}: a module's name has only letters, digits, `_` and `-`", module.display()))
+        Failure::Usage(format!(
+            "{}: a module name may contain only letters, digits, `_` and `-`",
+            module.display()
+        ))
     })
 }
 

@@ -86,7 +86,7 @@ pub(super) fn with_deep_stack<T: Send>(work: impl Fn() -> Result<T, Failure> + S
 fn check_all(args: &CheckArgs) -> Result<ExitCode, Failure> {
     let files = search::find(&args.files, ".lua")?;
     if files.is_empty() {
-        return Err(Failure::NotFound("no file named *.lua here or below".to_owned()));
+        return Err(Failure::NotFound("no file named *.lua in this folder or its subfolders".to_owned()));
     }
     let library = Library::load(&files)?;
     let colour = !args.json

@@ -1,6 +1,8 @@
 //! `splay doc`: shows the documentation of the embedded libraries. This file finds names and formats entries;
 //! [`splay_reference::catalogue`] has the content.
 
+mod faults;
+
 use std::fmt::Write as _;
 use std::fs;
 use std::io::{self, Write};
@@ -23,6 +25,8 @@ Examples:
   splay doc Tcp:receive       look up a socket method
   splay doc job.nodes         look up a global
   splay doc random_pick       find a function in any module
+  splay doc faults            explain the language of --faults and --churn
+  splay doc partition         look up a kind of fault
   splay doc --stubs .splay    write stubs for a Lua language server, as `splay new` does
   splay doc --json            print everything as JSON
 
@@ -32,7 +36,7 @@ Exit status: 0 success, 1 name not found, 2 usage error, 6 a file can't be writt
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DocArgs {
-    /// Module, function, method or global to look up; omit it to list all modules.
+    /// Module, function, method, global or fault to look up; omit it to list all modules.
     #[arg(value_name = "NAME", conflicts_with_all = ["json", "stubs", "markdown", "examples"])]
     name: Option<String>,
     /// Print the documentation for all modules as JSON.
@@ -66,7 +70,13 @@ pub fn execute(args: DocArgs) -> Result<ExitCode, Failure> {
         let text = match &args.name {
             None if args.json => format!("{:#}\n", as_json(&catalogue)),
             None => listing(&catalogue),
-            Some(name) => format_matches(&catalogue, name).ok_or_else(|| unknown(&catalogue, name))?,
+            Some(name) => match (format_matches(&catalogue, name), faults::describe(name)) {
+                (Some(text), Some(_)) => {
+                    format!("{text}\nFor `{name}` in a fault script, see `splay doc faults`.\n")
+                }
+                (Some(text), None) | (None, Some(text)) => text,
+                (None, None) => return Err(unknown(&catalogue, name)),
+            },
         };
         io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     }
@@ -127,7 +137,7 @@ fn as_json(catalogue: &[Named]) -> serde_json::Value {
 fn listing(catalogue: &[Named]) -> String {
     let rows = catalogue.iter().map(|(name, module)| ((*name).to_owned(), module.about.summary()));
     let mut text = columns(rows.collect());
-    text.push_str("\nsplay doc NAME shows a module, or a function: splay doc events.wait\n");
+    text.push_str("\nLook up a module or function by name, as in `splay doc events.wait`.\nFor fault and churn scripts, see `splay doc faults`.\n");
     text
 }
 
@@ -244,7 +254,7 @@ fn entry_text(name: &str, module: &Module, entry: &Entry) -> String {
     }
     prose(&mut text, &entry.about.prose);
     if entry.waits {
-        text.push_str("  It may wait. Other threads continue to run.\n");
+        text.push_str("  This function may wait, letting other threads run.\n");
     }
     let fields: Vec<&Entry> = module
         .entries
@@ -308,9 +318,9 @@ fn unknown(catalogue: &[Named], name: &str) -> Failure {
     let hint = if near.is_empty() {
         "`splay doc` lists the modules".to_owned()
     } else {
-        format!("near it: {}", near.join(", "))
+        format!("similar names: {}", near.join(", "))
     };
-    Failure::NotFound(format!("nothing is called `{name}`; {hint}"))
+    Failure::NotFound(format!("no entry for `{name}`; {hint}"))
 }
 
 /// Names like this one, the most_similar first.

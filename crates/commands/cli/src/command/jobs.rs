@@ -185,7 +185,8 @@ pub fn show(args: JobArgs) -> Result<ExitCode, Failure> {
     let job = fetch_job(&args.target.client()?, &args.id)?;
     if args.checks {
         let judged = crate::testbed::checks::fetch(&args.target.client()?, &job, None)?;
-        let too_old = || Failure::Testbed("--checks needs a controller of release 0.5.0 or later".to_owned());
+        let too_old =
+            || Failure::Testbed("--checks needs a controller running release 0.5.0 or later".to_owned());
         let (checks, _) = judged.ok_or_else(too_old)?;
         if checks.is_empty() && !job.checks.is_empty() {
             return Err(Failure::Testbed(format!(
@@ -215,7 +216,7 @@ fn draw(args: &JobArgs, kind: Option<PictureKind>) -> Result<ExitCode, Failure> 
 
 fn checks_table(checks: &Checks) -> String {
     if checks.is_empty() {
-        return "the job has reported no check\n".to_owned();
+        return "the job hasn't reported any checks\n".to_owned();
     }
     checks.iter().map(|check| format!("{}: {}\n", check.name, check.outcome())).collect()
 }
@@ -347,9 +348,7 @@ fn verdict_text(job: &Job) -> String {
 fn format_distribution(spread: Spread) -> String {
     let Spread { count, p50_ms, median_ms, p99_ms, max_ms, .. } = spread;
     let median_ms = median_ms.unwrap_or(p50_ms);
-    format!(
-        "{median_ms:.1} ms median, {p99_ms:.1} ms 99th percentile, {max_ms:.1} ms most ({count} measured)"
-    )
+    format!("{median_ms:.1} ms median, {p99_ms:.1} ms 99th percentile, {max_ms:.1} ms max ({count} measured)")
 }
 
 /// Formats states with their times, moves and notes.

@@ -98,7 +98,7 @@ pub fn execute(args: LoginArgs) -> Result<ExitCode, Failure> {
     let user = args.user.clone().or(known.as_ref().map(|(_, session)| session.user.clone()));
     let user = user.or_else(|| std::env::var("USER").ok()).filter(|user| !user.is_empty());
     let user = user.ok_or_else(|| Failure::Usage("no user name: give one with -u".to_owned()))?;
-    let password = read_password(&format!("Password of {user} at {url}: "), args.password_stdin)?;
+    let password = read_password(&format!("Password for {user} at {url}: "), args.password_stdin)?;
     let logged_in: LoggedIn = client.send("POST", "/login", &Login { user, password })?;
     let host =
         splay_protocol::join::controller_address(&url).map_or(url.as_str(), |(host, _)| host).to_owned();
@@ -196,7 +196,7 @@ fn decide_trust(url: &str) -> Result<String, Failure> {
     if !std::io::stdin().is_terminal() {
         let message = format!(
             "its certificate (sha256 {shown}) is not known here: if that is what the controller printed when it \
-             started, say --fingerprint {shown}"
+             started, pass --fingerprint {shown}"
         );
         return Err(Failure::Controller { url: url.to_owned(), message });
     }
@@ -241,9 +241,9 @@ pub fn log_out(args: LogoutArgs) -> Result<ExitCode, Failure> {
     match ended {
         Ok(()) => print_status(&format!("logged out of {name}")),
         // The session is removed from the file; at the controller it expires.
-        Err(error) => {
-            print_status(&format!("{name} is forgotten here, but the session goes on until its end: {error}"))
-        }
+        Err(error) => print_status(&format!(
+            "{name} is forgotten here, but the session stays valid until it expires: {error}"
+        )),
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -145,7 +145,7 @@ pub fn execute(args: LogsArgs) -> Result<ExitCode, Failure> {
         for line in stream.lines() {
             let cut = |error: io::Error| Failure::Controller {
                 url: client.url().to_owned(),
-                message: format!("the connection was cut ({error}): not all lines were shown"),
+                message: format!("the connection was lost ({error}): not all lines were shown"),
             };
             let line = line.map_err(cut)?;
             if let Ok(line) = serde_json::from_str::<LogLine>(&line) {
@@ -186,7 +186,7 @@ fn follow(
                 }
             }
             JobUpdate::ControllerLost(why) => print_status(&format!("{why}; asking again")),
-            JobUpdate::ControllerBack => print_status("the controller answers again"),
+            JobUpdate::ControllerBack => print_status("reconnected to the controller"),
             JobUpdate::LinesEnd => {
                 out.flush()?;
                 let judged = retry(|| checks::fetch(&client, &fetch_job(&client, &args.id)?, None))?;

@@ -131,7 +131,7 @@ fn module_name(path: &Path) -> Result<String, Failure> {
     let reason = if !name.starts_with(|c: char| c.is_ascii_alphabetic())
         || !name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-')
     {
-        "a name begins with a letter and has letters, digits, - and _"
+        "a name must start with a letter and contain only letters, digits, - and _"
     } else if name.ends_with("_test") {
         "files named *_test.lua are tests"
     } else if LUA_LIBRARIES.contains(&name) || sources().iter().any(|(library, _)| *library == name) {
@@ -166,7 +166,7 @@ pub(super) fn write_new(path: &Path, text: &str) -> Result<(), Failure> {
 }
 
 fn exists() -> io::Error {
-    io::Error::new(io::ErrorKind::AlreadyExists, "it is there already; choose another name")
+    io::Error::new(io::ErrorKind::AlreadyExists, "it already exists; choose another name")
 }
 
 #[cfg(test)]

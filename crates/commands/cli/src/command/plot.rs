@@ -98,7 +98,7 @@ fn explain_missing_view(run: &Path) -> String {
         return format!("views of more than {MAX_VIEWS_WITHOUT_PLOT} instances are kept only with --plot");
     }
     if !run.join("summary.json").is_file() {
-        return "the run is not over, or was aborted".to_owned();
+        return "the run hasn't finished, or was aborted".to_owned();
     }
     "the application sets no global `view`".to_owned()
 }

@@ -75,7 +75,7 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
         print_status(&format!("--instance: the job's last instance is {}", job.summary.instances));
     }
     if !job.summary.state.is_final() {
-        print_status("the job has not ended: more files may come");
+        print_status("the job is still running, so more files may arrive");
     }
     let with_files: BTreeSet<u32> = files.iter().map(|file| file.position).collect();
     let lost = job.members.iter().filter(|member| member.ending == Some(Ending::Lost));
@@ -122,7 +122,7 @@ pub fn download(
     let relative = Path::new(&file.path);
     // Programs choose the names: none may lead out of the folder.
     if !relative.components().all(|part| matches!(part, Component::Normal(_))) {
-        return Ok(Err("this is no name for a file here".to_owned()));
+        return Ok(Err("this isn't a valid file name here".to_owned()));
     }
     let path = folder.join(relative);
     let failed = |source: io::Error| Failure::Write { path: path.clone(), source };

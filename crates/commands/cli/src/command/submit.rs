@@ -168,7 +168,7 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
         && has_earlier_links(&client.get::<Health>("/health")?.version)
     {
         return Err(Failure::Usage(
-            "--queue and --queueing need a controller of release 0.6.0 or later".into(),
+            "--queue and --queueing need a controller running release 0.6.0 or later".into(),
         ));
     }
     let mut submit = Submit {

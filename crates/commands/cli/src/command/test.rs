@@ -81,7 +81,7 @@ pub fn execute(args: TestArgs) -> Result<ExitCode, Failure> {
         return Err(Failure::Usage(explain_other_file(other)));
     }
     if files.is_empty() {
-        return Err(Failure::NotFound(format!("no file named *{SUFFIX} here or below")));
+        return Err(Failure::NotFound(format!("no file named *{SUFFIX} in this folder or its subfolders")));
     }
     // 32 random bits are enough to differ, and short enough to retype.
     let seed = args.seeding.version().seed(args.seed.unwrap_or_else(|| rand::random::<u32>().into()));
@@ -115,7 +115,7 @@ fn explain_other_file(file: &Path) -> String {
     } else {
         format!("`splay run {}` runs an application", argument_of(file))
     };
-    format!("{} is no test: the name of a test file ends in {SUFFIX}; {hint}", argument_of(file))
+    format!("{} is not a test: test file names end in {SUFFIX}; {hint}", argument_of(file))
 }
 
 fn print_text(text: &str) -> Result<(), Failure> {

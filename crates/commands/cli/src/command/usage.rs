@@ -31,7 +31,7 @@ fn days(text: &str) -> Result<f64, String> {
     text.parse()
         .ok()
         .filter(|days| *days > 0.0)
-        .ok_or_else(|| "a number of days above 0 is expected".to_owned())
+        .ok_or_else(|| "expected a positive number of days".to_owned())
 }
 
 #[derive(Debug, Default, PartialEq, Serialize)]

@@ -156,7 +156,7 @@ pub fn execute(args: UsersArgs) -> Result<ExitCode, Failure> {
             let own = name.as_ref().is_none_or(|name| *name == me.name);
             let name = name.unwrap_or(me.name);
             let old_password = if own { Some(read_password("Current password: ", false)?) } else { None };
-            let password = Some(read_password(&format!("New password of {name}: "), false)?);
+            let password = Some(read_password(&format!("New password for {name}: "), false)?);
             let change = ChangeUser { old_password, password, ..ChangeUser::default() };
             client.send_empty("PATCH", &format!("/users/{}", path_segment(&name)), Some(&change))?;
             let again = if own { ": log in again" } else { "" };

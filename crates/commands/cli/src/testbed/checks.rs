@@ -54,6 +54,6 @@ pub fn fetch(
             Err(_) => checks.conditions.has_lost_reports = true,
         }
     }
-    let message = "the connection was cut while it sent the job's checks".to_owned();
+    let message = "the connection was lost while it sent the job's checks".to_owned();
     Err(Failure::Controller { url: client.url().to_owned(), message })
 }

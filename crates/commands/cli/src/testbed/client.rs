@@ -209,18 +209,18 @@ fn explain(error: &ureq::Error) -> String {
     match error {
         ureq::Error::Io(error) => match error.kind() {
             ErrorKind::ConnectionRefused => {
-                "nothing listens there: is the controller running, is the port right?".to_owned()
+                "nothing is listening there; check the port, and that the controller is running".to_owned()
             }
             ErrorKind::ConnectionReset | ErrorKind::UnexpectedEof | ErrorKind::BrokenPipe => {
-                "the connection was cut".to_owned()
+                "the connection was lost".to_owned()
             }
             ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => {
                 format!("{error}: is this machine on the network?")
             }
             _ => splay_certificates::explain(error),
         },
-        ureq::Error::HostNotFound => "there is no host of this name: is it spelt right?".to_owned(),
-        ureq::Error::Timeout(_) => "no answer in time: is it reachable from here?".to_owned(),
+        ureq::Error::HostNotFound => "unknown host; check the spelling".to_owned(),
+        ureq::Error::Timeout(_) => "timed out; check that the host is reachable".to_owned(),
         error => error.to_string(),
     }
 }
@@ -270,8 +270,9 @@ mod tests {
         let client = Client::new(&url, &"ab".repeat(32), None).unwrap();
         let error = client.get::<serde_json::Value>("/health").unwrap_err();
         assert_eq!(error.status(), 7);
-        let expected =
-            format!("controller {url}: nothing listens there: is the controller running, is the port right?");
+        let expected = format!(
+            "controller {url}: nothing is listening there; check the port, and that the controller is running"
+        );
         assert_eq!(error.to_string(), expected);
     }
 }

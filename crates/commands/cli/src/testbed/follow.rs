@@ -186,7 +186,10 @@ fn read_until_over<S>(
 }
 
 pub fn connection_lost(client: &Client, error: &std::io::Error) -> Failure {
-    Failure::Controller { url: client.url().to_owned(), message: format!("the connection was cut ({error})") }
+    Failure::Controller {
+        url: client.url().to_owned(),
+        message: format!("the connection was lost ({error})"),
+    }
 }
 
 #[cfg(test)]

@@ -56,7 +56,7 @@ pub fn summary_text(job: &JobSummary) -> String {
 
 /// Tells a user who has stopped following a job how to get back to it.
 pub fn goes_on_text(id: &str) -> String {
-    format!("job {id} goes on: `splay logs {id} -f` follows it, `splay kill {id}` ends it")
+    format!("job {id} is still running: `splay logs {id} -f` follows it, `splay kill {id}` ends it")
 }
 
 /// Reports the new seat of an instance. The splayd stays the same if only its jobd ended.

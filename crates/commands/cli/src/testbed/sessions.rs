@@ -46,7 +46,7 @@ pub fn path() -> Result<PathBuf, Failure> {
         (Some(folder), _) if Path::new(&folder).is_absolute() => PathBuf::from(folder),
         (_, Some(home)) if !home.is_empty() => PathBuf::from(home).join(".config"),
         _ => {
-            let message = "neither XDG_CONFIG_HOME nor HOME tells where sessions are kept";
+            let message = "neither XDG_CONFIG_HOME nor HOME is set, so there's nowhere to store sessions";
             return Err(Failure::Usage(message.to_owned()));
         }
     };
@@ -61,7 +61,7 @@ impl Sessions {
                 // The message omits the text, which contains tokens.
                 let (line, column) = (error.line(), error.column());
                 Failure::NotLoggedIn(format!(
-                    "{}:{line}:{column}: not a file of sessions; remove it and log in again",
+                    "{}:{line}:{column}: not a valid sessions file; remove it and log in again",
                     path.display()
                 ))
             }),

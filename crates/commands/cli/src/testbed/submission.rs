@@ -244,7 +244,7 @@ pub fn collect_options(
         let mut scenario =
             Scenario::load(&ScenarioSource { faults: Some(path), ..ScenarioSource::default() })?;
         if std::mem::replace(&mut scenario.churn, expanded.clone()).is_some() {
-            return Err(Failure::Usage(format!("{}: give the rules of churn with --churn", path.display())));
+            return Err(Failure::Usage(format!("{}: pass churn rules with --churn", path.display())));
         }
         scenario.check_real(true)?;
         scenario.with_groups(&groups)?.submit_faults(&mut submission, nodes, seed)?;

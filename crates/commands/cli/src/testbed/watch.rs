@@ -112,7 +112,7 @@ impl JobWatch {
                     over = over.map(|_| Instant::now());
                 }
                 Some(JobUpdate::ControllerLost(why)) => self.print_note(&format!("{why}; asking again")),
-                Some(JobUpdate::ControllerBack) => self.print_note("the controller answers again"),
+                Some(JobUpdate::ControllerBack) => self.print_note("reconnected to the controller"),
                 Some(JobUpdate::EventsEnd) => over = Some(Instant::now()),
                 Some(JobUpdate::LinesEnd) => open_lines = false,
                 Some(JobUpdate::Failed(failure)) => return Err(failure),
@@ -129,7 +129,7 @@ impl JobWatch {
                 }
                 if open_lines {
                     self.bar.finish_and_clear();
-                    print_status(&format!("not all lines have come: `splay logs {}` shows them", self.id));
+                    print_status(&format!("some lines haven't arrived: `splay logs {}` shows them", self.id));
                 }
                 return self.finish();
             }

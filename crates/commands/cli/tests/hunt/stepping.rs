@@ -62,7 +62,7 @@ fn a_step_that_finds_nothing_stays() {
         (":watch job.position", "it does not change"),
         (":until sum.x", "attempt to index"),
         (":until sum = 3", "expected near '='"),
-        (":next 4", "none of the instances 1 to 3"),
+        (":next 4", "not an instance number from 1 to 3"),
         (":watch", "needs a Lua expression"),
     ] {
         let outcome = replay(&workspace, &[command, ":time"]).ended(1);

@@ -80,7 +80,7 @@ fn wrong_twins_are_refused() {
         ("at 1s twin {1}", "a twin lasts for the whole run"),
         ("at 0s twin 1", "needs numbers"),
         ("at 0s twin {4}", "there is no node 4: the run has 3"),
-        ("at 0s twin {1}\nat 0s twin {1, 2}", "node 1 has a twin already"),
+        ("at 0s twin {1}\nat 0s twin {1, 2}", "node 1 already has a twin"),
         ("at 0s twin {1}\nat 1s pause {5}", "there is no node 5"),
     ] {
         let outcome = simulate("print(1)", faults, 4);

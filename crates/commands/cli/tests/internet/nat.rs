@@ -64,7 +64,7 @@ fn an_exploration_refuses_it() {
     let workspace = Workspace::with(DOORS);
     let outcome =
         Outcome::of(workspace.splay(&["explore", "app.lua", "--groups", "home=1:nat,others=2"])).ended(2);
-    assert!(outcome.err.contains("options of the network do not apply"), "{}", outcome.err);
+    assert!(outcome.err.contains("network options don't apply"), "{}", outcome.err);
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn bench_stops_at_a_wrong_verdict_and_compares_a_right_module() {
     says(&workspace, "bench broadcast flood.lua", 3, "flood.lua");
     workspace.write("flood.lua", &FLOOD.replace("deliver(value, origin)", "deliver(value)"));
     says(&workspace, "bench broadcast flood.lua", 1, "has the origin nil");
-    says(&workspace, "bench log flood.lua", 2, "flood-bench.lua is no bench of `log`");
+    says(&workspace, "bench log flood.lua", 2, "flood-bench.lua is not a bench for `log`");
     workspace.write("flood.lua", FLOOD);
     let small =
         [("--seeds 40", "--seeds 2"), ("1-3", "1"), ("instances = 50", "instances = 5"), ("0.4, 0.8", "0.4")];

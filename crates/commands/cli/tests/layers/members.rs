@@ -59,7 +59,7 @@ fn a_log_runs_on_the_nodes_of_an_argument() {
 fn wrong_members_are_refused() {
     for (program, message) in [
         ("require('chord').start { members = 'sevrers' }", "the job has no group `sevrers`"),
-        ("require('raft').start { members = { 1, 9 } }", "entry 2 is no node of the job"),
+        ("require('raft').start { members = { 1, 9 } }", "entry 2 is not a node of the job"),
         ("require('raft').start { members = { 1, job.nodes[1] } }", "node 1 is listed twice"),
         ("require('kademlia').start { members = { 1, 2 } }", "node 3 starts kademlia"),
         ("require('pastry').start { members = { 1, 2 } }", "node 3 starts pastry"),

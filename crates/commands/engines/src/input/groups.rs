@@ -30,7 +30,7 @@ pub fn divide(
 pub fn check_pins(groups: &Groups, topology: Option<&str>, is_shuffled: bool) -> Result<(), Failure> {
     match groups.pinned().next() {
         Some(group) if is_shuffled => {
-            Err(usage(format!("`{group}` is pinned, so the places cannot be shuffled")))
+            Err(usage(format!("`{group}` is pinned, so the placement can't be shuffled")))
         }
         Some(group) if topology.is_none() => {
             Err(usage(format!("`{group}` needs --topology regions, or a file with such sites")))

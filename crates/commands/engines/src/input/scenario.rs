@@ -44,7 +44,7 @@ pub struct ScenarioArgs {
     pub churn: ChurnArgs,
     /// Inject the faults in this script.
     ///
-    /// Give a file, or write the rules inline: 'at 5s crash node 1'. See docs/reference/faults.md for the
+    /// Give a file, or write the rules inline: 'at 5s crash node 1'. `splay doc faults` explains the
     /// language.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Faults")]
     pub faults: Option<PathBuf>,
@@ -113,14 +113,14 @@ impl Scenario {
             let loaded = churn::interpret(&text, source.initial, source.groups, &settings).map_err(wrong)?;
             self.warned = (!loaded.warnings.is_empty()).then(|| path.to_owned());
             if self.churn.replace(loaded).is_some() {
-                let message = format!("{}: the file of --churn has rules of churn already", path.display());
+                let message = format!("{}: the --churn file already contains churn rules", path.display());
                 return Err(Failure::Usage(message));
             }
         }
         if let Some(script) = script.filter(|script| !script.faults.is_empty())
             && self.faults.replace((path.to_owned(), script)).is_some()
         {
-            let message = format!("{}: the file of --churn has faults already", path.display());
+            let message = format!("{}: the --churn file already contains faults", path.display());
             return Err(Failure::Usage(message));
         }
         Ok(())

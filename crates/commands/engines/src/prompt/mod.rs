@@ -104,7 +104,7 @@ pub fn evaluate_all(
             EvaluationEnd::Gone { status } => return Ok(ExitCode::from(status.max(1))),
             EvaluationEnd::Over { well } if !well => {
                 if later > 0 {
-                    print_status("after this error, no further -e is evaluated");
+                    print_status("skipping the remaining -e options because of this error");
                 }
                 return Ok(ExitCode::from(1));
             }

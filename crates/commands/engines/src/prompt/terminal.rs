@@ -97,7 +97,7 @@ pub fn run_prompt(
     let mut editor: Editor<EditorHelper, FileHistory> = Editor::with_config(config).map_err(failed)?;
     editor.set_helper(Some(EditorHelper { session: session.clone() }));
     let mut history = history::create_file().unwrap_or_else(|error| {
-        print_status(&format!("lines are not kept for the next time: {error}"));
+        print_status(&format!("can't save the input history: {error}"));
         None
     });
     if let Some(path) = &history {
@@ -130,7 +130,7 @@ pub fn run_prompt(
         if let (Ok(true), Some(path)) = (added, &history)
             && let Err(error) = editor.append_history(path)
         {
-            print_status(&format!("lines are not kept for the next time: {error}"));
+            print_status(&format!("can't save the input history: {error}"));
             history = None;
         }
         interrupts.store(0, Ordering::Relaxed);
@@ -150,7 +150,7 @@ fn hint(code: &str) -> Option<&'static str> {
     match code.trim().trim_end_matches("()") {
         "exit" | "quit" | "bye" => Some("Ctrl-D exits"),
         "help" | "?" => Some(
-            "this evaluates Lua; Tab completes, Ctrl-C interrupts, Ctrl-D exits; `splay doc` has the libraries",
+            "this evaluates Lua; Tab completes, Ctrl-C interrupts, Ctrl-D exits; `splay doc` describes the libraries",
         ),
         _ => None,
     }

@@ -30,8 +30,8 @@ const HELP: [&str; 14] = [
     ":go TIME          advance virtual time by TIME, such as :go 1s",
     ":next [N] [KIND]  go to the next receipt or timer, of instance N or of a kind: :next 3 vote",
     ":back [N] [KIND]  go to the previous one; `:back 2s` goes back by a time",
-    ":until EXPR       go on until a Lua expression is true in the instance: :until term > 3",
-    ":watch EXPR       go on until its value changes",
+    ":until EXPR       continue until a Lua expression is true in the instance: :until term > 3",
+    ":watch EXPR       continue until its value changes",
     ":time             the virtual time",
     "Anything else is Lua, evaluated in the instance.",
 ];

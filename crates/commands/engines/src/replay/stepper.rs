@@ -86,7 +86,7 @@ impl EventFilter {
             let is_second = match word.parse() {
                 Ok(node) if (1..=nodes).contains(&node) => filter.node.replace(node).is_some(),
                 _ if word.starts_with(|first: char| first.is_ascii_digit()) => {
-                    return Err(format!("`{word}` is none of the instances 1 to {nodes}"));
+                    return Err(format!("`{word}` is not an instance number from 1 to {nodes}"));
                 }
                 _ => filter.kind.replace(word.replace(':', ".")).is_some(),
             };

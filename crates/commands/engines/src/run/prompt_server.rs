@@ -211,7 +211,7 @@ impl Shared {
         socket: &Arc<UnixStream>,
     ) -> Result<(u64, Outbox), String> {
         if version != VERSION {
-            return Err("the run is by another version of splay".to_owned());
+            return Err("the run was started by a different version of splay".to_owned());
         }
         if !(1..=self.instances).contains(&instance) {
             return Err(format!("no instance {instance}: {} has 1 to {}", self.app, self.instances));
@@ -221,7 +221,7 @@ impl Shared {
             return Err(format!("instance {instance} has ended: {reason}"));
         }
         if state.clients.len() >= MAX_CLIENTS {
-            return Err(format!("{MAX_CLIENTS} prompts are attached already"));
+            return Err(format!("{MAX_CLIENTS} prompts are already attached"));
         }
         let (lines, received) = crossbeam_channel::unbounded();
         let waiting_bytes = Arc::new(AtomicUsize::new(0));

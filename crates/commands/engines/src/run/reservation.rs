@@ -140,7 +140,7 @@ fn create_private_folder(folder: &Path) -> io::Result<()> {
     let about = fs::symlink_metadata(folder)?;
     let ours =
         about.is_dir() && about.uid() == rustix::process::getuid().as_raw() && about.mode() & 0o022 == 0;
-    if ours { Ok(()) } else { Err(io::Error::other("the folder is someone else's")) }
+    if ours { Ok(()) } else { Err(io::Error::other("the folder belongs to another user")) }
 }
 
 fn private_file(path: &Path) -> io::Result<File> {

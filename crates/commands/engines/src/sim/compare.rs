@@ -70,7 +70,7 @@ pub fn verify(args: &SimArgs) -> Result<ExitCode, Failure> {
             Ok(ExitCode::from(STATUS_DIFFERS))
         }
         None => {
-            print_status(&format!("twice the same: {common} entries, seed {}", spec.seed));
+            print_status(&format!("both runs are identical: {common} entries, seed {}", spec.seed));
             if let (Some(failure), 0) = (saved_failure, statuses[0]) {
                 failure.explain_pass();
             }

@@ -93,7 +93,7 @@ fn what(entry: &Entry) -> String {
             let (name, key) = text.split_once('\0').unwrap_or((&text, ""));
             format!("measured {name} {} {key}", f64::from_le_bytes(*value)).trim_end().to_owned()
         }
-        Some(EntryKind::Drawn) => format!("other numbers of math.random ({})", hex(bytes)),
+        Some(EntryKind::Drawn) => format!("different results from math.random ({})", hex(bytes)),
         Some(EntryKind::State) => format!("state    {}", String::from_utf8_lossy(bytes)),
         Some(EntryKind::Packet) | None => format!("kind {} ({} bytes)", entry.kind, bytes.len()),
     }

@@ -65,8 +65,7 @@ impl RunSpec {
             return Err(Failure::Usage(format!("{}: {reason}", path.display())));
         }
         if args.schedule.is_some() && (faults.is_some() || world.shapes_network()) {
-            let text =
-                "--schedule decides when messages arrive: faults and options of the network do not apply";
+            let text = "--schedule decides when messages arrive: faults and network options don't apply";
             return Err(Failure::Usage(text.into()));
         }
         let initial = initial_instances(churn.as_deref(), world.instances);
@@ -208,7 +207,7 @@ pub fn scenario(spec: &RunSpec) -> Result<Scenario, Failure> {
 pub fn warn_of_disk_faults(spec: &RunSpec, script: Option<&Script>, generates_some: bool) {
     let has_some = script.iter().flat_map(|script| &script.faults).any(|rule| rule.fault.needs_sandbox());
     if !spec.sandbox && (has_some || generates_some) {
-        warn("faults of disks and lost files have no effect without --sandbox");
+        warn("disk faults and lost files have no effect without --sandbox");
     }
 }
 

@@ -212,16 +212,16 @@ impl RunReporter {
         })
     }
 
-    /// Writes the results of a simulation that has ended; the text of `introduction` comes before its metrics.
+    /// Writes the results of a simulation that has ended; the text of `advice` comes just before its verdict.
     pub fn finish(
         &mut self,
         simulation: &mut Simulation,
-        introduction: impl FnOnce(&RunReporter) -> String,
+        advice: impl FnOnce(&RunReporter) -> String,
     ) -> Result<(), Failure> {
         self.handle_reports(simulation);
         self.snapshot = Snapshot::of(simulation);
         self.count(&simulation.take_samples())?;
-        self.write(introduction)
+        self.write(advice)
     }
 
     /// Writes the results up to this point, for a simulation that does not stop. Returns false if the results are
@@ -240,11 +240,11 @@ impl RunReporter {
         true
     }
 
-    fn write(&mut self, introduction: impl FnOnce(&RunReporter) -> String) -> Result<(), Failure> {
+    fn write(&mut self, advice: impl FnOnce(&RunReporter) -> String) -> Result<(), Failure> {
         self.finished = true;
         self.count(&[self.snapshot.sample])?;
         self.counters.finish()?;
-        self.sink.finish()?;
+        self.sink.write_results()?;
         let Snapshot { sample, entries, hash, results_hash } = self.snapshot;
         let taken = self.begun.elapsed();
         let figures = Figures {
@@ -263,18 +263,18 @@ impl RunReporter {
         };
         self.results.write_json("simulation.json", &figures)?;
         let sum = format!(
-            "{}splay: {} of virtual time in {:.2} s, {:.2} s of it to start ({:.1} times as fast as real time)\n\
-             splay: recording {hash:032x}, {entries} entries, {} messages, seed {}\n",
-            introduction(self),
+            "splay: {} of virtual time in {:.2} s, including {:.2} s for startup\n\
+             splay: recording {hash:032x}, {entries} entries, {} messages, seed {}\n{}",
             duration_text(sample.at),
             taken.as_secs_f64(),
             self.start_time.as_secs_f64(),
-            speed_up(sample.at, taken.saturating_sub(self.start_time)),
             sample.network.messages,
             self.spec.seed,
+            advice(self),
         );
         // A closed standard error is no failure.
         let _ = io::stderr().write_all(sum.as_bytes());
+        self.sink.print_verdict();
         Ok(())
     }
 }

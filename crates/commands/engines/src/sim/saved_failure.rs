@@ -89,7 +89,7 @@ pub(super) fn choose_seeding(args: &mut SimArgs) {
     let report = world.scenario.faults.as_deref().and_then(|script| report_beside(script, world.seed));
     let is_earlier = report.is_some_and(|report| report["violation"]["after"]["seeding"].is_null());
     if world.seeding.chosen.is_none() && args.seeds.is_none() && is_earlier {
-        remark("a hunt of an earlier release found these faults, so they run with --seeding 1");
+        remark("a hunt in an earlier release found these faults, so they run with --seeding 1");
         world.seeding.chosen = Some(Seeding::V1);
     }
 }

@@ -96,20 +96,22 @@ pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
             "not checked: {idle} of the seeds never exercised one of the checks; see seeds.json"
         ));
     }
-    let well = rows.iter().filter(|row| row.status == 0).count();
+    let passed = rows.iter().filter(|row| row.status == 0).count();
+    let outcome_of = |row: &SeedResult| if row.status == 0 { "passed" } else { "failed" };
     let outcome = match (seeds.list(), &rows[..]) {
         ([seed], [row]) if *seed > 1 => {
-            let verdict = if row.status == 0 { "passed" } else { "failed" };
+            let verdict = outcome_of(row);
             format!("ran only seed {seed}, which {verdict} (for {seed} runs, write --seeds 1-{seed})")
         }
-        _ => format!("{well} of {} seeds ended well", rows.len()),
+        (_, [row]) => format!("seed {} {}", row.seed, outcome_of(row)),
+        _ => format!("{passed} of {} seeds passed", rows.len()),
     };
     print_status(&format!("{outcome}, results in {}", results.folder().display()));
     let broken = rows.iter().any(|row| row.status == STATUS_BROKEN);
     Ok(ExitCode::from(match () {
         () if interrupt.is_requested() => STATUS_INTERRUPTED,
         () if broken => STATUS_BROKEN,
-        () if well < rows.len() => STATUS_INSTANCE_FAILED,
+        () if passed < rows.len() => STATUS_INSTANCE_FAILED,
         () => 0,
     }))
 }

@@ -108,7 +108,9 @@ impl Report<'_> {
 }
 
 fn unknown(who: &str, name: &str, known: &[&str]) -> String {
-    let hint = most_similar(name, known.iter().copied()).map(|near| format!("; did you mean `{near}`?"));
-    let known = if known.is_empty() { "nothing".to_owned() } else { known.join(", ") };
-    format!("{who} `{name}`{} (there is {known})", hint.unwrap_or_default())
+    match most_similar(name, known.iter().copied()) {
+        Some(near) => format!("{who} `{name}`; did you mean `{near}`?"),
+        None if known.is_empty() => format!("{who} `{name}`, or anything else"),
+        None => format!("{who} `{name}` (available: {})", known.join(", ")),
+    }
 }

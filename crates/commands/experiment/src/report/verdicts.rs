@@ -138,7 +138,7 @@ impl Report<'_> {
         let result = if self.is_as_expected(comparisons) {
             "differs from the reference, as it should"
         } else if !self.records.iter().all(RunRecord::succeeded) {
-            "has failed runs, so it shows nothing"
+            "has failed runs, so it's inconclusive"
         } else {
             "does not differ at any value where the protocol passes, so the verdicts do not show that this mechanism works"
         };

@@ -46,7 +46,7 @@ impl Archived {
             Err(_) => None,
         };
         if index.as_ref().is_some_and(|index| index.definitions > DEFINITIONS) {
-            let message = format!("{}: a later version of splay has made this archive", folder.display());
+            let message = format!("{}: this archive was made by a newer version of splay", folder.display());
             return Err(Failure::Usage(message));
         }
         let experiment = match &index {

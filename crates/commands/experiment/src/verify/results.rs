@@ -26,7 +26,7 @@ impl Archived {
     ) -> Result<Vec<(String, Cause)>, Failure> {
         let Some(index) = self.index.as_ref().filter(|_| self.has_present_definitions()) else {
             print_status(
-                "an earlier release has written the tables and plots of the archive, so only its runs are checked",
+                "an earlier release wrote the archive's tables and plots, so only its runs are checked",
             );
             return Ok(Vec::new());
         };

@@ -78,7 +78,7 @@ pub fn order_rules(script: &Script, options: &ExpandOptions) -> Result<OrderedRu
             if let RuleTime::During(from, to) = rule.when
                 && to > stop
             {
-                wrong(rule, "this period goes on after the stop", "it ends there")?;
+                wrong(rule, "this period extends past the stop", "it ends there")?;
                 shorten(rule, from, to, from, stop);
             }
         }

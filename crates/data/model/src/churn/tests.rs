@@ -195,7 +195,7 @@ fn mistakes_are_shown_where_they_are() {
         ("at 1s set replacement ratio 5", 1, 29, "in percent"),
         ("at 1s set repratio 101%", 1, 20, "at most 100%"),
         ("join 10", 1, 1, "`at TIME`"),
-        ("from 0s to 1m const churn 5% per 0s", 1, 34, "per no time"),
+        ("from 0s to 1m const churn 5% per 0s", 1, 34, "after `per`"),
         ("at 1s join 1\nat 40000d stop", 2, 4, "31 years"),
         ("seed x\nat 1s join 1", 1, 6, "a whole number"),
         ("seed 1\nseed 2\nat 1s join 1", 2, 6, "a second time"),
@@ -208,7 +208,7 @@ fn mistakes_are_shown_where_they_are() {
         assert!(error.message.contains(part), "{text}: {error}");
     }
     let deep = format!("at {}1m{} stop", "(".repeat(500), ")".repeat(500));
-    assert!(Script::parse(&deep).unwrap_err().message.contains("too many parentheses"));
+    assert!(Script::parse(&deep).unwrap_err().message.contains("nested too deeply"));
 }
 
 #[test]

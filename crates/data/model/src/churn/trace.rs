@@ -157,7 +157,7 @@ fn parse_line(
         if let Some((before, text)) = previous.filter(|(before, _)| *before >= at) {
             let relation = if before == at { "again" } else { "after" };
             return Err(wrong(format!(
-                "`{word}` comes {relation} `{text}`: times of a node increase strictly"
+                "`{word}` comes {relation} `{text}`: a node's times must be strictly increasing"
             )));
         }
         match open {

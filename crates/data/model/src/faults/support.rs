@@ -26,13 +26,13 @@ impl<S> Fault<S> {
     /// Returns why `splay run` cannot execute the fault; `None`: it can. `sandbox`: each instance has files of
     /// its own.
     pub fn unsupported_in_real_run(&self, sandbox: bool) -> Option<&'static str> {
-        const FILES: &str = "a run has files of its own for each instance with --sandbox only";
+        const FILES: &str = "in a real run, instances only have separate files with --sandbox";
         match self {
             Fault::Crash { mode: CrashMode::Silently, .. }
             | Fault::Restart { mode: CrashMode::Silently, .. } => {
                 Some("only `splay sim` can do it silently; in a run the system closes the connections")
             }
-            Fault::Bandwidth(..) => Some("only `splay sim` can change it; --topology sets that of a run"),
+            Fault::Bandwidth(..) => Some("only `splay sim` can change it; in a real run, use --topology"),
             Fault::FullBacklog(_) => {
                 Some("only `splay sim` can do it; in a run the system accepts connections")
             }

@@ -102,13 +102,15 @@ impl FromStr for Group {
                 return Err(format!("`{text}` must follow its group after a colon, as in home=80%:{text}"));
             }
             Err(_) => {
-                return Err(format!("the size `{size}` is neither a whole number nor a share such as 20%"));
+                return Err(format!(
+                    "the size `{size}` is neither a whole number nor a percentage such as 20%"
+                ));
             }
         };
         let sites: Vec<String> =
             sites.into_iter().flat_map(|names| names.split('+')).map(str::to_owned).collect();
         if sites.iter().any(String::is_empty) {
-            return Err(format!("`{text}` lacks the name of a site"));
+            return Err(format!("`{text}` is missing a site name"));
         }
         Ok(Group { name: name.to_owned(), size, access, sites })
     }

@@ -45,7 +45,7 @@ impl Script {
                     return Err(rule.span.error(format!("there is no node {node}: the run has {nodes}")));
                 }
                 if twins.iter().any(|pair| pair.node == node) {
-                    return Err(rule.span.error(format!("node {node} has a twin already")));
+                    return Err(rule.span.error(format!("node {node} already has a twin")));
                 }
                 twins.push(Twin { node, twin: 0 });
             }

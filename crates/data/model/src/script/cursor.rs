@@ -207,7 +207,7 @@ impl<'a> Cursor<'a> {
     fn descend(&mut self, begin: usize) -> Parsed<()> {
         self.depth += 1;
         if self.depth > MAX_DEPTH {
-            return Err(self.error(begin, "too many parentheses in each other"));
+            return Err(self.error(begin, "parentheses are nested too deeply"));
         }
         Ok(())
     }

@@ -67,7 +67,7 @@ impl Cursor<'_> {
             }
             let to = self.time()?;
             if to <= from {
-                return Err(self.error(begin, "this period ends before it has begun"));
+                return Err(self.error(begin, "this period ends before it starts"));
             }
             Ok(RuleTime::During(from, to))
         } else {
@@ -166,7 +166,7 @@ impl Cursor<'_> {
             let begin = self.at;
             let time = self.time()?;
             if time.is_zero() {
-                return Err(self.error(begin, "churn per no time at all"));
+                return Err(self.error(begin, "the time after `per` must be more than zero"));
             }
             Some(time)
         } else {

@@ -67,7 +67,7 @@ impl Cursor<'_> {
         }
         let lasts = matches!(when, RuleTime::During(..)) && repeat.is_none();
         if fault.is_momentary() && lasts {
-            let message = format!("{} happens at an instant (`at`), it does not last", fault.name());
+            let message = format!("{} is instantaneous, so it takes `at` and no duration", fault.name());
             return Err(self.error(from, message));
         }
         let span = SourceSpan { to, ..self.span(from) };
@@ -112,7 +112,7 @@ impl Cursor<'_> {
             Some(_) => {
                 Err(self.error(begin, format!("a kind has at most {} characters", message_kind::MAX_BYTES)))
             }
-            None => Err(self.unexpected("a kind of messages, such as `push`,")),
+            None => Err(self.unexpected("a message kind, such as `push`,")),
         }
     }
 
@@ -142,7 +142,7 @@ impl Cursor<'_> {
             return Err(self.error(begin, "`every` needs a period (`from ... to ...`)"));
         };
         if lasts > every {
-            return Err(self.error(begin, "each time ends after the next has begun"));
+            return Err(self.error(begin, "each repetition would overlap the next"));
         }
         if (to - from).as_nanos() / every.as_nanos() > MAX_REPEATS {
             return Err(self.error(begin, format!("more than {MAX_REPEATS} times in this period")));
@@ -273,7 +273,7 @@ impl Cursor<'_> {
         let times =
             self.number().ok_or_else(|| self.unexpected("how many times slower, such as `10 times`"))?;
         if !(1.0..=1e6).contains(&times) {
-            return Err(self.error(begin, "this is not from 1 to 1000000 times"));
+            return Err(self.error(begin, "the factor must be between 1 and 1000000"));
         }
         self.word("times")?;
         Ok(Fault::Slow(nodes, times))
@@ -291,7 +291,7 @@ impl Cursor<'_> {
                 let begin = self.at;
                 let by = self.share()?;
                 if by >= 1.0 {
-                    return Err(self.error(begin, "a clock is fast or slow by less than 100%"));
+                    return Err(self.error(begin, "a clock's drift must be less than 100%"));
                 }
                 Fault::Drift(nodes, if way == 2 { by } else { -by })
             }
@@ -325,7 +325,7 @@ impl Cursor<'_> {
             groups.push(NodeSelector::Rest);
         }
         if groups.contains(&NodeSelector::All) {
-            return Err(self.error(self.at, "a partition is between parts, and this is all"));
+            return Err(self.error(self.at, "one side of a partition can't be `all`"));
         }
         Ok(groups)
     }
@@ -444,7 +444,7 @@ impl Cursor<'_> {
         let begin = self.at;
         match self.amount()? {
             NodeAmount::Percent(percent) if percent <= 100.0 => Ok(percent / 100.0),
-            _ => Err(self.error(begin, "a share is in percent, from 0% to 100%")),
+            _ => Err(self.error(begin, "expected a percentage between 0% and 100%")),
         }
     }
 

@@ -188,7 +188,7 @@ impl FromStr for Generator {
                 return Err(wrong(format!("is not one of {}", known.join(", "))));
             }
             let count = || match value.parse::<u32>() {
-                Ok(0) | Err(_) => Err(wrong(format!("`{value}` is not a number from 1 on"))),
+                Ok(0) | Err(_) => Err(wrong(format!("`{value}` is not a positive whole number"))),
                 Ok(count) => Ok(count),
             };
             match key {

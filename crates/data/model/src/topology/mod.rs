@@ -153,7 +153,7 @@ impl Graph {
             assert!(link.from < count && link.to < count, "readers and generators know their vertices");
             let element = || format!("link {} -> {}", named(link.from), named(link.to));
             if link.from == link.to {
-                return Err(TopologyError::new(None, element(), "leads to where it comes from"));
+                return Err(TopologyError::new(None, element(), "connects a vertex to itself"));
             }
             if !known.insert((link.from, link.to)) {
                 return Err(TopologyError::new(None, element(), "is there twice"));

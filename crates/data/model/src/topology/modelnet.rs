@@ -134,7 +134,7 @@ pub(super) fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Gra
             }
             continue;
         }
-        let delay = delay.ok_or_else(|| edge.wrong("neither it nor its spec tells `int_delayms`"))?;
+        let delay = delay.ok_or_else(|| edge.wrong("neither it nor its spec sets `int_delayms`"))?;
         let link = Link {
             from,
             to,

@@ -435,7 +435,7 @@ fn bad_generators_are_errors() {
     let cases = [
         ("ring", "topology `ring`: is not one of star, dumbbell"),
         ("star:n", "star: `n`: is not of the form KEY=VALUE"),
-        ("star:n=0", "star: n: `0` is not a number from 1 on"),
+        ("star:n=0", "star: n: `0` is not a positive whole number"),
         ("star:m=2", "star: m: is not one of n, latency"),
         ("star:latency=fast", "star: latency: `fast` is not a duration"),
         ("regions:regions=9", "regions: regions: there are only 8"),

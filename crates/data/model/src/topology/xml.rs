@@ -73,7 +73,7 @@ impl<'a, 'd> Element<'a, 'd> {
     pub fn number<T: FromStr>(self, name: &str) -> Result<Option<T>, TopologyError> {
         let Some(text) = self.text(name) else { return Ok(None) };
         let read = text.trim().parse().map(Some);
-        read.map_err(|_| self.wrong(format!("`{name}` is `{text}`, which is not a number it can be")))
+        read.map_err(|_| self.wrong(format!("`{name}` is `{text}`, which is not a valid number here")))
     }
 
     /// Parses a finite number that is not negative.

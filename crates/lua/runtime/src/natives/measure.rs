@@ -94,7 +94,7 @@ native! {
         }
         let value = stack.check_number(2)?;
         if !value.is_finite() {
-            return Err(format!("the sample `{name}` is no finite number: {value}").into());
+            return Err(format!("the sample `{name}` is not a finite number: {value}").into());
         }
         add(cx, name, value, key(stack, 3)?);
         Ok(Return::Values(0))

@@ -76,7 +76,8 @@ impl FromStr for Latency {
     fn from_str(text: &str) -> Result<Latency, String> {
         let text = text.trim();
         let Some((name, rest)) = text.split_once('(') else { return duration(text).map(Latency::Constant) };
-        let inside = rest.strip_suffix(')').ok_or_else(|| format!("`{text}` lacks its closing bracket"))?;
+        let inside =
+            rest.strip_suffix(')').ok_or_else(|| format!("`{text}` is missing its closing parenthesis"))?;
         let parts: Vec<&str> = inside.split(',').map(str::trim).collect();
         match (name.trim(), &parts[..]) {
             ("normal", [mean, deviation]) => Ok(Latency::Normal(duration(mean)?, duration(deviation)?)),

@@ -64,7 +64,7 @@ impl Translator {
             JobEventKind::State { .. } => {}
             JobEventKind::Limit { position, limit, allowed, .. } => {
                 kinds.extend(
-                    self.warning(position, format!("an instance has met the limit {limit} of {allowed}")),
+                    self.warning(position, format!("an instance reached the limit {limit} of {allowed}")),
                 );
             }
             JobEventKind::Moved { position, from, .. } => {

@@ -52,7 +52,7 @@ fn refuse_local_options(args: &RunArgs) -> Result<(), Failure> {
         (
             args.time_limit.is_some_and(|limit| limit < MIN_TIME_LIMIT),
             "this --for",
-            "a job lasts at least 1s",
+            "a job must last at least 1s",
         ),
         (args.trace.is_some(), "--trace", one_process),
         (args.attach, "--attach", one_process),

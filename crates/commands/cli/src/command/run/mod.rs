@@ -57,7 +57,7 @@ fn execute_on(target: &Target, command: &RunCommand) -> Result<ExitCode, Failure
     let (scenario, spec, submit) = job::prepare(target, command)?;
     if command.detach.is_wanted() {
         if spec.time_limit.is_none() {
-            note("without --for, the run goes on until its instances exit, or until `splay follow --stop`");
+            note("without --for, the run continues until its instances exit, or until `splay follow --stop`");
         }
         let (network, runs) = (&command.network, &args.results.runs);
         return command.detach.start(&Detached {

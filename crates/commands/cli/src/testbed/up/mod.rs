@@ -208,7 +208,7 @@ impl TemporaryTestbed for Testbed {
     fn find_loss(&mut self) -> Result<Option<String>, Failure> {
         if self.time_left() == Some(Duration::ZERO) {
             return Err(Failure::Testbed(
-                "the allocation is about to reach its time limit; the same command continues".to_owned(),
+                "the allocation is about to reach its time limit; run the same command to resume".to_owned(),
             ));
         }
         if let Err(loss) = self.require_all_machines() {

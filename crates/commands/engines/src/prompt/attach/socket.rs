@@ -110,7 +110,7 @@ pub fn find_run(runs: &Path, wanted: Option<&Path>) -> Result<PathBuf, Failure> 
         }
     }
     let message = format!(
-        "no run `{}`: neither a folder of results nor an application in {}",
+        "no run `{}`: neither a results folder nor an application in {}",
         wanted.display(),
         runs.display()
     );
@@ -128,7 +128,7 @@ fn latest_run(runs: &Path) -> Result<PathBuf, Failure> {
     });
     open.max().map(|(_, run)| run).ok_or_else(|| {
         Failure::Unreachable(format!(
-            "no run in {} can be attached to: begin one with `splay run --attach`",
+            "no run in {} can be attached to: start one with `splay run --attach`",
             runs.display()
         ))
     })
@@ -138,7 +138,7 @@ pub fn connect(run: &Path) -> Result<UnixStream, Failure> {
     let shown = run.display();
     let Some(socket) = socket_of(run) else {
         return Err(Failure::Unreachable(format!(
-            "{shown} cannot be attached to: it is over, or was run without --attach"
+            "{shown} cannot be attached to: it has finished, or was started without --attach"
         )));
     };
     UnixStream::connect(&socket).map_err(|error| {

@@ -27,7 +27,7 @@ fn value(stack: Stack, index: i32) -> Result<Value, NativeError> {
 
 fn model(stack: Stack, index: i32) -> Result<Model, NativeError> {
     let name = text(stack, index)?;
-    let wrong = || format!("no model is called `{name}`: register, map, set, queue, append, registers");
+    let wrong = || format!("unknown model `{name}`: register, map, set, queue, append, registers");
     Model::named(&name).ok_or_else(|| wrong().into())
 }
 

@@ -94,7 +94,7 @@ fn address_at(stack: Stack, index: i32) -> Result<SocketAddr, String> {
     {
         (Host::Address(ip), port, _) => Ok(SocketAddr::new(ip, port)),
         (Host::Name(name), ..) => {
-            Err(format!("`{}` is no IP address; socket.dns.toip looks it up", name.escape_debug()))
+            Err(format!("`{}` is not an IP address; resolve it with socket.dns.toip", name.escape_debug()))
         }
     }
 }
@@ -334,7 +334,7 @@ if !stack.wants_results() {
         }
         let me = own_address(cx, stack)?;
         push_job_field(cx, stack, c"nodes")?;
-        let mut all = addresses_at(stack, Some(stack.top()).filter(|top| stack.kind(*top) == LuaType::Table).ok_or("job.nodes is no array")?)?;
+        let mut all = addresses_at(stack, Some(stack.top()).filter(|top| stack.kind(*top) == LuaType::Table).ok_or("job.nodes is not an array")?)?;
         if let Some(count) = count {
             all.retain(|address| *address != me);
             let drawn = splay_model::seed::draw(all.len() as u32, count, lists::drawing(stack, 2))?;

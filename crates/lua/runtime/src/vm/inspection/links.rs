@@ -92,7 +92,7 @@ pub(in crate::vm) fn ring_id(stack: Stack, index: i32) -> Result<RingId, String>
     match stack.kind(index) {
         LuaType::Number => match stack.number(index) {
             Some(id) if id.is_finite() && id >= 0.0 => Ok(RingId::Number(id)),
-            id => Err(format!("{} is no position on a ring", id.unwrap_or_default())),
+            id => Err(format!("{} is not a ring position", id.unwrap_or_default())),
         },
         LuaType::String => {
             let text = stack.text(index).unwrap_or_default();

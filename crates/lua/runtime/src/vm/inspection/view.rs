@@ -114,7 +114,7 @@ impl Ctx {
             _ => format!("(error object is a {} value)", stack.type_name(-1)),
         };
         let message = if message.contains("attempt to yield") {
-            "it waits, which functions of `view` may not".to_owned()
+            "it waits, which `view` functions aren't allowed to do".to_owned()
         } else {
             message
         };
