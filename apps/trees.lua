@@ -29,7 +29,7 @@ local p = require("splay.cli").parameters {
 }
 assert(p.trees == 1 or p.trees == 2, "trees must be 1 or 2")
 assert(p.size > 0 and p.block > 0, "size and block must be above 0")
-assert(p.size <= 30000 * p.trees, "size must be at most 30000 for each tree") -- a link holds 32 MiB
+assert(p.size <= 30000 * p.trees, "size must be at most 30000 for each tree") -- fits a link's queue
 require("splay.check").assume_no("crash restart reset", "no node sends a block again")
 
 -- Protocol ------------------------------------------------------------------------------------

@@ -175,7 +175,10 @@ async fn invalid_requests() {
     let mut evil = job(1, json!({}));
     evil["files"][0]["path"] = json!("../a.lua");
     assert_eq!(refused(evil).await, "files: `../a.lua` is not a relative path within the job's folder");
-    assert_eq!(refused(job(1, json!({ "factor": 0.5 }))).await, "submission.factor: 0.5 is not from 1 to 10");
+    assert_eq!(
+        refused(job(1, json!({ "factor": 0.5 }))).await,
+        "submission.factor: must be between 1 and 10, not 0.5"
+    );
     assert!(refused(job(1, json!({ "churn": "at 5s jion 3" }))).await.starts_with("churn 1:7: "));
     let many = refused(job(1, json!({ "churn": "at 0s join 100001" }))).await;
     assert_eq!(many, "churn: needs 100001 instances; 100000 are allowed");

@@ -302,7 +302,7 @@ fn check_expiry(seconds: f64) -> Result<(), String> {
     if (1.0..=MAX_TOKEN_SECONDS).contains(&seconds) {
         Ok(())
     } else {
-        Err(format!("expires_in: {seconds} is not from 1 s to a year"))
+        Err(format!("expires_in: must be between 1 s and a year, not {seconds}"))
     }
 }
 
@@ -385,7 +385,7 @@ pub async fn make_join_token(
 pub fn check_join_token(new: &NewJoinToken) -> Result<(), String> {
     check_expiry(new.expires_in)?;
     if !(1..=1_000_000).contains(&new.uses) {
-        return Err(format!("uses: {} is not from 1 to 1000000", new.uses));
+        return Err(format!("uses: must be between 1 and 1000000, not {}", new.uses));
     }
     match &new.url {
         Some(url) if !splay_protocol::join::is_controller_url(url) => {

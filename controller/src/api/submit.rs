@@ -344,7 +344,7 @@ fn check_submission(submission: &Submission) -> Result<(), String> {
         if (least..=most).contains(&value) {
             Ok(())
         } else {
-            Err(format!("submission.{name}: {value} is not from {least} to {most}"))
+            Err(format!("submission.{name}: must be between {least} and {most}, not {value}"))
         }
     };
     within("instances", s.instances.into(), 1.0, MAX_INSTANCES.into())?;
@@ -419,9 +419,12 @@ mod tests {
             change(&mut submission);
             check_submission(&submission).and_then(|()| parsed_topology(&mut submission)).unwrap_err()
         };
-        assert_eq!(wrong(|s| s.instances = 0), "submission.instances: 0 is not from 1 to 100000");
-        assert_eq!(wrong(|s| s.factor = f64::NAN), "submission.factor: NaN is not from 1 to 10");
-        assert_eq!(wrong(|s| s.limits.ports = 0), "submission.limits.ports: 0 is not from 1 to 1000");
+        assert_eq!(wrong(|s| s.instances = 0), "submission.instances: must be between 1 and 100000, not 0");
+        assert_eq!(wrong(|s| s.factor = f64::NAN), "submission.factor: must be between 1 and 10, not NaN");
+        assert_eq!(
+            wrong(|s| s.limits.ports = 0),
+            "submission.limits.ports: must be between 1 and 1000, not 0"
+        );
         assert_eq!(
             wrong(|s| s.topology = Some("0,1\n1".into())),
             "submission.topology: line 2: row 2: has 1 values where the first row has 2"

@@ -68,7 +68,7 @@ fn code_runs_inside_the_instance() {
     let log = workspace.result("instances/2.log");
     assert!(log.contains("to the log\t1") && !log.contains("to the prompt") && !log.contains("bad"), "{log}");
     assert!(!socket.exists());
-    assert!(attach(&workspace, &["app", "1", "-e", "1"]).ended(3).err.contains("it is over"));
+    assert!(attach(&workspace, &["app", "1", "-e", "1"]).ended(3).err.contains("it has finished"));
     attach(&workspace, &["1", "-e", "1"]).ended(3);
     attach(&workspace, &["nothing", "1"]).ended(3);
 }

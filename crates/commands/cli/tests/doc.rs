@@ -82,7 +82,7 @@ fn a_function_is_shown_whole() {
         "\nExample\n  events.thread(function() events.fire(\"ready\", 42) end)\n  events.wait(\"ready\", 1)  --> true, 42\n",
         "\nErrors\n  `false, \"timeout\"` after the timeout",
         "\n  since 0.1\n",
-        "It may wait",
+        "This function may wait",
         "\nParameters\n  event: any",
         "timeout?: number  maximum time to wait, in seconds",
         "\nReturns\n",

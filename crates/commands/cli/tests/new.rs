@@ -73,7 +73,7 @@ fn nothing_is_written_over() {
     let workspace = Workspace::new();
     workspace.write("ring_test.lua", "mine");
     let outcome = new(&workspace, &["ring"]).ended(6);
-    assert!(outcome.err.contains("ring_test.lua") && outcome.err.contains("there already"), "{outcome:?}");
+    assert!(outcome.err.contains("ring_test.lua") && outcome.err.contains("already exists"), "{outcome:?}");
     assert_eq!(workspace.read("ring_test.lua"), "mine");
     assert!(!workspace.path().join("ring.lua").exists() && !workspace.path().join(".luarc.json").exists());
 

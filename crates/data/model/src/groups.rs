@@ -312,7 +312,7 @@ mod tests {
             ("4", 1, "`4` is not a group such as"),
             ("a b=4", 1, "`a b=4` is not a group"),
             ("a=0.2", 9, "the size `0.2` is neither"),
-            ("a=120%", 9, "is not from 0 to 1"),
+            ("a=120%", 9, "must be between 0 and 1"),
             ("a=1@", 9, "`a=1@` is missing a site name"),
             ("a=1,a=2", 9, "two groups have the name `a`"),
             ("a=20%", 1, "`a=20%` is a percentage, so you need to set the number of instances"),

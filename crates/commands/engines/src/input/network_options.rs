@@ -358,7 +358,7 @@ mod tests {
         let cases: [(&[&str], &str); 6] = [
             (&["--latency", "0ms"], "must be more than 0"),
             (&["--latency", "soon"], "is not a duration"),
-            (&["--loss", "200%"], "is not from 0 to 1"),
+            (&["--loss", "200%"], "must be between 0 and 1"),
             (&["--queueing", "fifo", "--tcp", "ideal"], "needs --tcp linux"),
             (&["--topology", "star", "--latency", "1ms"], "cannot be used with"),
             (&["--queue", "0"], "0 is not in 1.."),

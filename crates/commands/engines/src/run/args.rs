@@ -118,6 +118,7 @@ pub struct RunArgs {
     ///
     /// With the compiler off, instances also collect garbage eagerly and fill node lists on demand, as they
     /// do on a testbed. Both affect CPU time and memory, so use the same setting when comparing runs.
+    /// With --sandbox, `auto` means off, because untrusted code could exploit a compiler bug.
     #[arg(long, value_name = "WHEN", default_value = "auto", help_heading = "Run", hide_short_help = true)]
     pub jit: Jit,
     /// Kill any thread that runs this long without yielding (`off` for no limit).
@@ -193,7 +194,7 @@ pub enum Jit {
 const MAX_COMPILED_INSTANCES: u32 = 64;
 
 impl Jit {
-    /// What `auto` means for a run: [`Jit::On`] or [`Jit::Off`]. The sandbox never compiles, because a faulty compiler could
+    /// What `auto` means for a run: [`Jit::On`] or [`Jit::Off`]. It's off in the sandbox, because a faulty compiler could
     /// break the isolation.
     pub fn automatic(instances: u32, sandbox: bool) -> Jit {
         if instances <= MAX_COMPILED_INSTANCES && !sandbox { Jit::On } else { Jit::Off }

@@ -87,13 +87,12 @@ impl ExploreArgs {
     pub fn check(&self) -> Result<(), Failure> {
         let scenario = &self.world.scenario;
         let ignored = match () {
-            () if scenario.churn.churn.is_some() => "--churn does",
-            () if scenario.faults.is_some() => "--faults does",
-            () if self.world.shapes_network() => "options of the network do",
+            () if scenario.churn.churn.is_some() => "--churn doesn't",
+            () if scenario.faults.is_some() => "--faults doesn't",
+            () if self.world.shapes_network() => "network options don't",
             () => return Ok(()),
         };
-        let text =
-            format!("{ignored} not apply: an exploration decides when messages arrive (try `splay hunt`)");
+        let text = format!("{ignored} apply: an exploration decides when messages arrive (try `splay hunt`)");
         Err(Failure::Usage(text))
     }
 }

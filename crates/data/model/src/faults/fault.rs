@@ -341,7 +341,7 @@ impl<S> Fault<S> {
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum FaultError {
     /// The share is no probability.
-    #[error("{fault}: the share {share} is not from 0 to 1")]
+    #[error("{fault}: the share {share} must be between 0 and 1")]
     Share {
         /// Name of the fault.
         fault: &'static str,

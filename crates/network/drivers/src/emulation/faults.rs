@@ -1,5 +1,5 @@
 //! Faults between instances on real sockets, applied and lifted like those of a simulated network. The
-//! protocol crate has their effect on packets (`faults::packets`).
+//! model crate has their effect on packets (`faults::packets`).
 
 use std::rc::Rc;
 

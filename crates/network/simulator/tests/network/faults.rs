@@ -259,8 +259,8 @@ fn impossible_faults_are_errors() {
     let mut driver = world(2, plain());
     let reported = |fault| driver.network_mut().begin_fault(fault).unwrap_err().to_string();
     let cases = [
-        (Fault::Loss(LinkSet::all(), 1.5), "loss: the share 1.5 is not from 0 to 1"),
-        (Fault::Duplicate(LinkSet::all(), f64::NAN), "duplicate: the share NaN is not from 0 to 1"),
+        (Fault::Loss(LinkSet::all(), 1.5), "loss: the share 1.5 must be between 0 and 1"),
+        (Fault::Duplicate(LinkSet::all(), f64::NAN), "duplicate: the share NaN must be between 0 and 1"),
         (Fault::Bandwidth(LinkSet::all(), 0), "bandwidth: must be more than 0 bits per second"),
         (
             Fault::Partition(vec![NodeSet::numbers([5]), NodeSet::numbers([5])]),
