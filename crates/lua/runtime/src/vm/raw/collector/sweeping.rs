@@ -1,6 +1,7 @@
 //! Prefetches for the sweep. LuaJIT has its objects in one linked list. With pointers into that list, many parts of it can be
 //! followed at the same time.
 
+use std::collections::VecDeque;
 use std::ptr;
 
 use crate::vm::raw::layout::{Object, Table};
@@ -9,19 +10,23 @@ use crate::vm::raw::prefetch::fetch_unaligned;
 /// Segments that are followed side by side.
 const SEGMENTS_AT_ONCE: usize = 48;
 /// Most objects of a segment that are fetched at once, so that all stay in the cache.
-const MAX_SEGMENT_OBJECTS: usize = 64;
+const MAX_SEGMENT_OBJECTS: usize = 128;
 
 /// The list of objects, divided into segments.
 #[derive(Debug, Default)]
 pub(super) struct Segments {
     /// The first object of each segment, from the end of the list to its beginning.
     firsts: Vec<*const Object>,
+    /// During a sweep, the segments that are being fetched, which have left `firsts`.
+    cursors: VecDeque<Cursor>,
 }
 
 /// A position within a segment.
+#[derive(Debug)]
 struct Cursor {
     next: *const Object,
     end: *const Object,
+    /// The number of fetched objects that the sweep hasn't been told about yet.
     fetched: usize,
 }
 
@@ -58,35 +63,40 @@ impl Segments {
     /// # Safety
     /// The segments are in the list, and none of their objects is freed.
     pub unsafe fn fetch(&mut self) -> Option<usize> {
-        let firsts = self.firsts.iter().rev().copied();
-        let ends = firsts.clone().skip(1).chain([ptr::null()]);
-        let mut cursors: Vec<Cursor> = firsts
-            .zip(ends)
-            .take(SEGMENTS_AT_ONCE)
-            .map(|(next, end)| Cursor { next, end, fetched: 0 })
-            .collect();
-        cursors.iter().for_each(|cursor| fetch_unaligned(cursor.next.addr(), size_of::<Table>()));
-        let mut open: Vec<&mut Cursor> = cursors.iter_mut().collect();
-        for _ in 0..MAX_SEGMENT_OBJECTS {
+        while self.cursors.len() < SEGMENTS_AT_ONCE
+            && let Some(next) = self.firsts.pop()
+        {
+            fetch_unaligned(next.addr(), size_of::<Table>());
+            let end = self.firsts.last().copied().unwrap_or(ptr::null());
+            self.cursors.push_back(Cursor { next, end, fetched: 0 });
+        }
+        let mut open: Vec<&mut Cursor> = self.cursors.iter_mut().filter(|cursor| cursor.is_open()).collect();
+        while !open.is_empty() {
             // SAFETY: as promised by the caller.
             open.retain_mut(|cursor| unsafe { cursor.advance() });
         }
 
+        // The cursors behind an unfinished segment keep their places, so no object is fetched twice.
         let mut count = None;
-        for cursor in cursors {
-            *count.get_or_insert(0) += cursor.fetched;
-            self.firsts.pop();
+        while let Some(cursor) = self.cursors.front_mut() {
+            *count.get_or_insert(0) += std::mem::take(&mut cursor.fetched);
             if cursor.next != cursor.end {
-                self.firsts.push(cursor.next);
                 break;
             }
+            self.cursors.pop_front();
         }
         count
     }
 }
 
 impl Cursor {
-    /// Passes an object. Returns false at the end of the segment.
+    /// Whether it may fetch another object.
+    #[inline(always)]
+    fn is_open(&self) -> bool {
+        self.next != self.end && self.fetched < MAX_SEGMENT_OBJECTS
+    }
+
+    /// Passes an object. Returns whether it's still open.
     #[inline(always)]
     unsafe fn advance(&mut self) -> bool {
         // SAFETY: the object is in the list.
@@ -95,6 +105,6 @@ impl Cursor {
         self.next = object.next;
         self.fetched += 1;
         fetch_unaligned(self.next.addr(), size_of::<Table>());
-        self.next != self.end
+        self.is_open()
     }
 }
