@@ -34,6 +34,7 @@ use self::sessions::Sessions;
 pub const STATUSES: &str = "\
 Exit status:
   0    success
+  1    the command failed, for example because a name wasn't found
   2    usage error
   3    a file is missing or unreadable
   4    a file is invalid (the error shows the line)
