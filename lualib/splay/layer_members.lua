@@ -1,9 +1,10 @@
---- Implements the setting `members` of `splay.layer`. A layer keeps it in `_members`: the name of a
---- group, an array of positions, or nil for every node. Arrays are sorted. Those that instances
+--- Implements the setting `members` of `splay.layer`. A layer keeps it in `_splay_members`: the
+--- name of a group, a sorted array of positions, or nil for every node. Arrays that instances
 --- share have a name at index 0, under which the runtime caches their live members.
 
 -- The instances of a simulation share all functions of this file, so none of them keeps state.
 local base, core = require "splay.base_core", require "splay.layer_core"
+local messages, nodes = require "splay.messages_core", require "splay.nodes_core"
 local error, ipairs, pcall, tonumber, type = error, ipairs, pcall, tonumber, type
 local concat, floor, max, min, sort = table.concat, math.floor, math.max, math.min, table.sort
 
@@ -25,7 +26,7 @@ local function position_of(node)
   end
   local is_node = type(node) == "userdata" or type(node) == "table" and node.ip and node.port
   if not is_node then return nil end
-  return require("splay.messages").node(node).position
+  return messages.node(node).position
     or require("splay.nodes").find(own_job().nodes, node)
 end
 
@@ -110,8 +111,7 @@ end
 ---@param position integer
 ---@return splay.messages.Node
 local function node_at(position)
-  local node = require("splay.nodes").in_job(position) --[[@as splay.Node]]
-  return require("splay.messages").node(node)
+  return messages.node(nodes.at(position, true) or own_job().nodes[position])
 end
 
 ---@param members splay.layer.members
@@ -237,7 +237,8 @@ function M.draw(layer, count, among)
   local total, own, positions = arguments(layer)
   if has_nat() then positions = split_by_nat(layer._splay_members) end
   local random = base.globals().math.random
-  local drawn = core.draw(total, own, positions, random, count, among or total)
+  local drawn = core.draw(total, own, positions, random, count, among or total, true)
+  if type(drawn[1]) ~= "number" then return drawn end
   for i, position in ipairs(drawn) do drawn[i] = node_at(position) end
   return drawn
 end

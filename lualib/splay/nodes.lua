@@ -5,7 +5,7 @@
 --- Since: 0.1
 -- Naming `_G` would give a simulated instance its own copies of the tables that it shares.
 local globals = require("splay.base_core").globals
-local core -- the native part, loaded at its first use
+local core, remove = require "splay.nodes_core", table.remove
 
 local M = {}
 
@@ -48,7 +48,7 @@ end
 --- there
 function M.remove(list, node)
   local i = M.find(list, node)
-  return i and table.remove(list, i)
+  return i and remove(list, i)
 end
 
 --- Returns a copy of an array without the given nodes.
@@ -85,7 +85,6 @@ end
 ---@param position integer the index in the list, starting at 1
 ---@return splay.Node? # nil if the position is past the end of the list
 function M.at(position)
-  core = core or require "splay.nodes_core"
   local found = core.at(position)
   if found == false then return globals().job.nodes[position] end
   return found
@@ -100,7 +99,6 @@ end
 ---@param position integer the node's position, from 1 to `job.total`
 ---@return splay.Node?
 function M.in_job(position)
-  core = core or require "splay.nodes_core"
   return core.at(position, true) or globals().job.nodes[position]
 end
 
@@ -125,7 +123,6 @@ end
 ---@param count integer the maximum number of nodes to return
 ---@return splay.Node[]
 function M.random(count)
-  core = core or require "splay.nodes_core"
   local found = core.random(math.random, count)
   if found then return found end
   local job = globals().job

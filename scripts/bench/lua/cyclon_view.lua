@@ -1,4 +1,5 @@
--- The code of apps/cyclon.lua without a layer: the baseline for the cost of one.
+-- The code of apps/cyclon.lua without a layer: the baseline for the cost of one. It leaves out
+-- the probing of silent partners, since the benchmark has none.
 require "splay.base"
 local messages, partial_view = require "splay.messages", require "splay.partial_view"
 
@@ -6,7 +7,6 @@ local p = { c = 20, l = 8, period = 1, timeout = 2, rejoin = true }
 local on, send, me = messages.on, messages.send, messages.me()
 local cache = partial_view.new(p.c, messages.nodes(p.c))
 local q, offer, waited -- the partner that has not replied yet, the entries for it, and seconds
-local silent -- partners that have never replied
 
 local function merge(received, replaceable)
   received:remove(me)
@@ -14,10 +14,6 @@ local function merge(received, replaceable)
 end
 
 local function shuffle()
-  if q and p.rejoin then
-    silent = silent or partial_view.new(p.c)
-    silent:merge(partial_view.new(1, { q }), silent:sample(1))
-  end
   q = cache:oldest()
   if not q then return end
   cache:remove(q)
@@ -32,7 +28,6 @@ function on.shuffle(from, received)
 end
 
 function on.reply(from, received)
-  if silent and silent:remove(from) then merge(partial_view.new(1, { from }), cache:sample(1)) end
   merge(received, from == q and offer or nil)
   if p.rejoin and #cache < p.c then merge(partial_view.new(1, { from })) end
   if from == q then q, offer = nil, nil end
@@ -42,7 +37,6 @@ messages.every(p.period, function()
   cache:grow_older()
   waited = q and waited + p.period
   if q and waited < p.timeout then send(q, "shuffle", offer) else shuffle() end
-  if silent then messages.broadcast(silent:nodes(1), "shuffle", partial_view.new(0)) end
 end)
 
 events.run()

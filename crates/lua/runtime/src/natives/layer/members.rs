@@ -8,7 +8,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use splay_model::{NodeList, NodeLists};
 
 use crate::native;
-use crate::natives::{job, lists};
+use crate::natives::{job, lists, messages};
 use crate::vm::{Ctx, NativeError, Return, Stack};
 
 /// `None`: an element of the array isn't a position.
@@ -93,8 +93,8 @@ native! {
         Ok(Return::Values(2))
     }
 
-    /// `draw(total, own, positions, random, count, among) -> array` of the positions of random other members, among the `among` oldest
-    /// live ones.
+    /// `draw(total, own, positions, random, count, among, as_nodes) -> array` of the positions of random other members, among the `among` oldest
+    /// live ones. With `as_nodes`, it has node values instead, unless the program has made its own job.
     pub(super) fn draw(cx, stack) {
         let (count, among) = (stack.check_number(5)? as u32, stack.check_number(6)? as u32);
         let drawn = with_live_members(cx, stack, |live, own| {
@@ -102,6 +102,9 @@ native! {
             let drawn = ranks.draw_others(own.unwrap_or(live.len()) + 1, count, lists::drawing(stack, 4));
             drawn.map(|ranks| Vec::from_iter(ranks.into_iter().map(|rank| live.get(rank - 1))))
         })??;
+        if stack.truth(7) && let Some(job) = job::live_job(cx) {
+            return messages::push_nodes(stack, drawn.into_iter().map(|position| messages::address_in_job(&job, position)));
+        }
         stack.new_table(drawn.len() as i32, 0);
         for (index, position) in (1..).zip(drawn) {
             stack.push_int(position.into());

@@ -129,7 +129,7 @@ pub(super) fn check_nodes(stack: Stack, index: i32) -> Result<Vec<SocketAddr>, N
     addresses_at(stack, index).map_err(|error| NativeError::Argument(index, error))
 }
 
-fn address_in_job(job: &Job, position: u32) -> Result<SocketAddr, String> {
+pub(super) fn address_in_job(job: &Job, position: u32) -> Result<SocketAddr, String> {
     job.lists.address(position).ok_or_else(|| {
         format!("node {position} has no IP address, but the name {}", job.lists.node(position).ip)
     })
@@ -209,7 +209,7 @@ fn send_datagram(cx: &Ctx, socket: SocketId, to: SocketAddr, kind: Kind, bytes: 
     }
 }
 
-fn push_nodes(
+pub(super) fn push_nodes(
     stack: Stack,
     addresses: impl ExactSizeIterator<Item = Result<SocketAddr, String>>,
 ) -> Result<Return, NativeError> {
