@@ -55,7 +55,7 @@ local MAX_PUSHES = 3
 --- `local sampling = peer_sampling.new { me = job.me, rpc = rpc }`
 --- `sampling:start(job.nodes)`
 ---@class splay.peer_sampling
----@field view splay.peer_sampling.entry[]
+---@field view splay.peer_sampling.entry[] the peers that this node currently knows
 local Sampling = {}
 Sampling.__index = Sampling
 

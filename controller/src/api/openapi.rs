@@ -275,7 +275,7 @@ pub fn build() -> Value {
             kind => {
                 let content = content(kind, &answers);
                 let (status, what) =
-                    if kind.starts_with('+') { ("201", "Made") } else { ("200", "The answer") };
+                    if kind.starts_with('+') { ("201", "Created") } else { ("200", "Success") };
                 (status, json!({ "description": what, "content": content }))
             }
         };

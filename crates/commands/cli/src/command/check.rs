@@ -30,8 +30,8 @@ Examples:
   splay check . --json     print one JSON object per warning
 
 Each warning has a file, line, column and name. To suppress one, add `-- splay: allow(name)` to the
-same line, or put that comment on its own line just above. Findings marked `suspicious` may be intended,
-so they don't affect the exit status.
+same line, or put that comment on its own line just above. Findings marked `suspicious` may be
+intended, so they don't affect the exit status.
 ";
 
 /// Find mistakes in an application without running it.

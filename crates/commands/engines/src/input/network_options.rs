@@ -47,7 +47,7 @@ enum Queueing {
 // The options that `sim` and `run` share.
 #[derive(Debug, Clone, PartialEq, Args, Serialize, Deserialize)]
 pub struct QueueOptions {
-    /// Queue length, in packets, at each bandwidth-limited link [default: 100], or 1000 for TCP and fifo.
+    /// Queue length, in packets, at each bandwidth-limited link [default: 100]. TCP and fifo queues default to 1000.
     #[arg(long, value_name = "PACKETS", value_parser = clap::value_parser!(u32).range(1..))]
     #[arg(help_heading = "Network", hide_short_help = true)]
     queue: Option<u32>,

@@ -20,19 +20,19 @@ use crate::sim::compare::{STATUS_DIFFERS, describe_difference};
 use crate::sim::recording::Header;
 
 const HELP: [&str; 14] = [
-    ":instance N       look at instance N from now on",
-    ":globals          the globals of its application",
-    ":threads          its threads, what each waits for, where, and with which local variables",
-    ":exposed          the state that global checks see (check.expose)",
-    ":timers           its timers",
-    ":sockets          its sockets",
-    ":flight           packets in flight to or from it; `:flight all`: all packets",
+    ":instance N       switch to instance N",
+    ":globals          show the instance's global variables",
+    ":threads          show its threads, their local variables and what they're waiting for",
+    ":exposed          show the state that global checks see (check.expose)",
+    ":timers           list its timers",
+    ":sockets          list its sockets",
+    ":flight           list its packets in flight, or everyone's with `:flight all`",
     ":go TIME          advance virtual time by TIME, such as :go 1s",
-    ":next [N] [KIND]  go to the next receipt or timer, of instance N or of a kind: :next 3 vote",
-    ":back [N] [KIND]  go to the previous one; `:back 2s` goes back by a time",
+    ":next [N] [KIND]  step to the next message or timer, optionally filtered: :next 3 vote",
+    ":back [N] [KIND]  step to the previous one, or rewind with `:back 2s`",
     ":until EXPR       continue until a Lua expression is true in the instance: :until term > 3",
     ":watch EXPR       continue until its value changes",
-    ":time             the virtual time",
+    ":time             show the virtual time",
     "Anything else is Lua, evaluated in the instance.",
 ];
 

@@ -166,7 +166,7 @@ pub const KEYS: &[Key] = &[
         "queue",
         "queue",
         "PACKETS",
-        "Queue length at each bandwidth-limited link [default: 100], or 1000 for TCP and fifo",
+        "Queue length at each bandwidth-limited link [default: 100]. TCP and fifo queues default to 1000",
     ),
     one(
         NETWORK,
