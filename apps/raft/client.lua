@@ -1,11 +1,12 @@
 -- The client of Raft, which finds the leader and keeps sessions (thesis, 6.2 and 6.3).
 local events, nodes = require "splay.events", require "splay.nodes"
-local interface = require "raft.interface"
+local interface, misc = require "raft.interface", require "splay.misc"
 
 -- Gives the layer its `submit`, and returns the client.
 return function(log, rpc, servers)
   local p = log.p
   local client = { presumed_leader = servers[(job.position - 1) % #servers + 1] }
+  local is_distant = false -- whether the last answer took longer than the usual timeout
 
   local function random_server(silent)
     local index = math.random(#servers)
@@ -14,9 +15,13 @@ return function(log, rpc, servers)
 
   -- Calls the presumed leader, and other servers, until the leader answers or `call.is_over`.
   function client.ask(request, call)
+    local timeout, timeouts = 3 * p.timeout, 0
     while not (call and call.is_over) do
-      local asked = client.presumed_leader
-      local ok, reply = rpc.acall(nodes.in_job(asked), request, 3 * p.timeout)
+      -- One timeout suggests a dead leader. After more, the replies may just be too slow for it.
+      local backoff = (is_distant or timeouts >= 2) and 2 or 1
+      local asked, asked_at = client.presumed_leader, misc.time()
+      local ok, reply = rpc.acall(nodes.in_job(asked), request, backoff * timeout)
+      if ok then is_distant = misc.time() - asked_at > timeout else timeouts = timeouts + 1 end
       if ok and reply[1] then return reply[2] end
       -- Another session may have found the new leader meanwhile.
       if client.presumed_leader == asked then
