@@ -322,6 +322,7 @@ function M.start(settings, harness)
     apply = layer.ignore, snapshot = layer.ignore, restore = layer.ignore,
   })
   local replicas, file = interface.configure(self, harness), storage.file_of(self)
+  if not harness then interface.declare_quorum(replicas, "minority") end
   if not (file or harness) then
     interface.assume_lasting_replicas(replicas, "without `raft.files`, the log is in memory")
   end

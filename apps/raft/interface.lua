@@ -69,12 +69,24 @@ function M.configure(log, is_demo)
   return replicas
 end
 
--- Tells hunts to crash only the nodes that are no replicas.
+local function list_of(replicas)
+  for i, position in ipairs(replicas) do
+    if position ~= replicas[1] + i - 1 then return table.concat(replicas, ",") end
+  end
+  return replicas[1] .. "-" .. replicas[#replicas]
+end
+
+--- Tells hunts how many of the replicas the log can do without.
+---@param replicas integer[] positions
+---@param share "minority"|"third"
+function M.declare_quorum(replicas, share)
+  require("splay.check").tolerates(share .. ":" .. list_of(replicas))
+end
+
+-- Tells hunts that a replica must never start again with an empty memory.
 function M.assume_lasting_replicas(replicas, reason)
-  local list, is_range = table.concat(replicas, ","), true
-  for i, position in ipairs(replicas) do is_range = is_range and position == replicas[1] + i - 1 end
-  if is_range then list = replicas[1] .. "-" .. replicas[#replicas] end
-  require("splay.check").assume_no(("crash:%s restart:%s"):format(list, list), reason)
+  local list = list_of(replicas)
+  require("splay.check").assume_no(("crash:%s restart:%s join:%s"):format(list, list, list), reason)
 end
 
 -- Another thread reports the error, so that the protocol continues. The outcome lacks its text,

@@ -229,6 +229,9 @@ end
 --- effect on other commands. `wipe` and `disk` faults need `--sandbox`, so a hunt refuses to start
 --- without that option.
 ---
+--- To declare a group of replicas that needs a quorum, write `minority:LIST`, or `third:LIST` if
+--- fewer than a third of them may fail. `LIST` is a list of instances or the name of a group.
+---
 --- `check.tolerates "join leave"`
 ---
 --- Errors: raises an error if `faults` is missing. A hunt rejects unknown fault kinds.

@@ -4,6 +4,7 @@
 //! `scripts/check long -- hunt:: --no-capture` prints a row for each hunt.
 
 mod applications;
+mod blackouts;
 mod byzantine;
 mod churn;
 mod explanations;

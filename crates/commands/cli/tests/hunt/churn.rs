@@ -32,6 +32,42 @@ events.run(function()
   end)
 end)"#;
 
+/// The first nodes keep the log that the first argument names, and the others expect it to answer.
+const CLIENTS: &str = r#"require "splay.base"
+local check, answers = require "splay.check", 0
+check.tolerates "join leave"
+local log = require(arg[1]).start { replicas = tonumber(arg[2]) }
+events.run(function()
+  if log.is_replica then return end
+  events.periodic(5, function()
+    local before = answers
+    check.eventually("the log answers", function() return answers > before end, 20)
+  end)
+  while log:submit "next" do
+    answers = answers + 1
+    events.sleep(3)
+  end
+end)"#;
+
+/// A node that leaves hands its coins to the next one, and doesn't notice if that one is leaving too.
+const HANDOVER: &str = r#"require "splay.base"
+local messages, check = require "splay.messages", require "splay.check"
+local coins = 1
+function messages.on.take(_, count) coins = coins + count end
+function job.on_stop()
+  local live = splay.nodes.without(messages.nodes(), job.me)
+  local heir = live[1]
+  for i = #live, 1, -1 do heir = live[i].position > job.position and live[i] or heir end
+  if heir then messages.send(heir, "take", coins) end
+end
+check.expose(function() return coins end)
+check.converges("no coin is lost", 5, function(nodes)
+  local sum = 0
+  for _, node in ipairs(nodes) do sum = sum + node.state end
+  return sum == job.total
+end)
+events.run(function() events.sleep(100) end)"#;
+
 fn hunt(program: &str, words: &[&str], status: i32) -> (Workspace, Value) {
     let workspace = Workspace::with(program);
     let outcome =
@@ -55,6 +91,28 @@ fn a_hunt_names_the_tolerated_faults_that_it_leaves_out() {
     let words = ["hunt", "app.lua", "-n5", "--seeds=2", "--kinds=join,delay"];
     let said = Outcome::of(Workspace::with(RING).splay(&words)).ended(0).err;
     assert!(said.contains("not tried: leave, which the program tolerates"), "{said}");
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn churn_leaves_a_log_its_quorum() {
+    hunt(CLIENTS, &["-n7", "--seeds=15", "--kinds=leave", "--", "raft", "3"], 0);
+    hunt(CLIENTS, &["-n7", "--seeds=15", "--kinds=leave", "--", "pbft", "5"], 0);
+}
+
+#[test]
+fn raft_answers_a_distant_client() {
+    let faults = "--faults=at 3s delay 1.5s between {4} and all";
+    let words = ["sim", "app.lua", "-n4", "--for=60s", faults, "--", "raft", "3"];
+    Outcome::of(Workspace::with(CLIENTS).splay(&words)).ended(0);
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn neighbours_leave_together() {
+    let (_, report) = hunt(HANDOVER, &["-n7", "--seeds=100", "--kinds=graceful-leave", "--latency=5ms"], 1);
+    let faults = report["violation"]["faults"].as_str().unwrap();
+    assert!(faults.lines().count() == 2 && faults.matches("gracefully").count() == 2, "{report:#}");
 }
 
 #[test]

@@ -139,13 +139,9 @@ mod long {
     #[test]
     #[ignore = "long tier"]
     fn only_permanent_faults_break_a_ring() {
-        says(
-            "hunt app.lua -n5 --seeds=100 -- to=next",
-            0,
-            "not tried: crashes and cuts that never end (--permanent)",
-        );
+        says("hunt app.lua -n5 --seeds=100 -- to=next", 0, "not tried: permanent faults (--permanent)");
         let found = violation("hunt app.lua -n5 --seeds=100 --permanent --spare=1 --json -- to=next");
         assert!(found["faults"].as_str().unwrap().starts_with("group core = {1, "), "{found:#}");
-        assert!(!splay("hunt app.lua -n5 --seeds=100 --permanent", 0).err.contains("not tried"));
+        assert!(!splay("hunt app.lua -n5 --seeds=100 --permanent", 0).err.contains("not tried: permanent"));
     }
 }

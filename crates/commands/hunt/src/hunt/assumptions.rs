@@ -9,9 +9,26 @@ use super::generate::FaultGenerator;
 use super::kind::FaultKind;
 use super::limits::spared_nodes;
 use super::note;
+use super::quorums::ReplicatedGroup;
+
+/// Moves the declarations of replicated groups from `tolerated` to the generator, which leaves only kinds of faults.
+pub fn take_groups(
+    tolerated: &mut BTreeSet<String>,
+    groups: &Groups,
+    generator: &mut FaultGenerator,
+) -> Result<(), Failure> {
+    for word in std::mem::take(tolerated).iter().flat_map(|faults| faults.split_whitespace()) {
+        match ReplicatedGroup::declared(word, groups) {
+            Some(Ok(group)) => generator.limits.replicated.extend((!group.is_empty()).then_some(group)),
+            Some(Err(error)) => return Err(Failure::Usage(format!("check.tolerates: `{word}`: {error}"))),
+            None => drop(tolerated.insert(word.to_owned())),
+        }
+    }
+    Ok(())
+}
 
 pub fn add_tolerated(tolerated: &BTreeSet<String>, generator: &mut FaultGenerator) -> Result<(), Failure> {
-    for name in tolerated.iter().flat_map(|faults| faults.split_whitespace()) {
+    for name in tolerated {
         let kind =
             FaultKind::named(name).map_err(|error| Failure::Usage(format!("check.tolerates: {error}")))?;
         if !generator.kinds.contains(&kind) {
@@ -23,7 +40,7 @@ pub fn add_tolerated(tolerated: &BTreeSet<String>, generator: &mut FaultGenerato
 
 /// Outside the sandbox, disk faults do nothing, so a hunt would pass without testing what the program claims to tolerate.
 pub fn refuse_disk_faults(tolerated: &BTreeSet<String>, generator: &FaultGenerator) -> Result<(), Failure> {
-    for name in tolerated.iter().flat_map(|faults| faults.split_whitespace()) {
+    for name in tolerated {
         if FaultKind::named(name).is_ok_and(|kind| kind.needs_sandbox() && generator.kinds.contains(&kind)) {
             return Err(Failure::Usage(format!(
                 "the program tolerates `{name}` faults, which only take effect in the sandbox; add --sandbox, or choose \
@@ -37,8 +54,7 @@ pub fn refuse_disk_faults(tolerated: &BTreeSet<String>, generator: &FaultGenerat
 /// Tells the user which of the tolerated faults the options leave out.
 pub fn note_untried(tolerated: &BTreeSet<String>, generator: &FaultGenerator) {
     let is_left_out = |name: &&str| FaultKind::named(name).is_ok_and(|kind| !generator.kinds.contains(&kind));
-    let names = tolerated.iter().flat_map(|faults| faults.split_whitespace());
-    let untried: Vec<&str> = names.filter(is_left_out).collect::<BTreeSet<_>>().into_iter().collect();
+    let untried: Vec<&str> = tolerated.iter().map(String::as_str).filter(is_left_out).collect();
     if !untried.is_empty() {
         note(&format!("not tried: {}, which the program tolerates", untried.join(" ")));
     }

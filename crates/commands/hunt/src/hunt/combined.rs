@@ -1,12 +1,14 @@
 //! Generates faults that hit one node together, such as a restart under a wrong clock. Pure.
 //!
 //! Independent faults rarely meet at one node, yet recovery code is where a second fault does the most harm. So each episode here
-//! takes a node out for a while, and adds other faults of that node around the moment at which it comes back.
+//! takes a node out for a while, and adds other faults of that node around the moment at which it comes back. If the
+//! program tolerates churn, half of the episodes also have a burst of joins and leaves, of that node or of others.
 
 use splay_model::faults::Fault;
 use splay_model::script::{FaultRule, NodeSelector, RuleTime, Script};
 use splay_model::seed::SplitMix64;
 
+use super::churn;
 use super::draw::{log_uniform, one_of, some_of};
 use super::generate::{FaultGenerator, node_set, round_to_millis};
 use super::kind::FaultKind;
@@ -35,6 +37,7 @@ pub fn add_to(script: &mut Script, generator: &FaultGenerator, random: &mut Spli
         return;
     }
     let until = generator.latest_start().as_secs_f64();
+    let mut bursts = Vec::new();
     for _ in 0..1 + random.below(MAX_EPISODES) {
         let (node, outage) = (1 + random.below(generator.nodes), one_of(&outages, random));
         let length = until * log_uniform(OUTAGE_FRACTIONS.0, OUTAGE_FRACTIONS.1, random);
@@ -65,6 +68,14 @@ pub fn add_to(script: &mut Script, generator: &FaultGenerator, random: &mut Spli
                 if is_later { back + random.unit() * (end - back) } else { back - random.unit() * length };
             add(script, generator, (begin, end), fault);
         }
+        if generator.has_churn() && random.below(2) == 0 {
+            let first = one_of(&[node, 1 + random.below(generator.nodes)], random);
+            bursts.push((first, back + (random.unit() - 0.75) * length));
+        }
+    }
+    // Bursts come last, so that they can avoid the other delays.
+    for (first, at) in bursts {
+        churn::add_burst(script, generator, first, at, random);
     }
 }
 

@@ -10,6 +10,7 @@
 //!   majority differs by sender and kind of message.
 //! * Up to half of the messages are lost, duplicated or several seconds late, or most messages of one kind
 //!   are lost.
+//! * Nodes join and leave in [bursts](super::churn), if the program tolerates that.
 //!
 //! The faults gather where the program is active. If its first run sends messages only in the first second,
 //! they act in the first few seconds.
@@ -21,11 +22,11 @@ use splay_model::faults::{CrashMode, Fault, LinkSet, TOLERATED_DELAY};
 use splay_model::script::{FaultRule, NodeSelector, RuleTime};
 use splay_model::seed::SplitMix64;
 
-use super::TestCase;
 use super::draw::{log_uniform, one_of, some_of};
 use super::generate::{FaultGenerator, node_set, round_to_millis};
 use super::kind::FaultKind;
 use super::targets::Targets;
+use super::{TestCase, churn};
 use crate::monitor::Activity;
 use Pattern::{
     BareQuorums, Crashes, CutsAtSteps, Duplicates, Loss, LossOfKind, OneWayCuts, Partitions, Restarts,
@@ -40,6 +41,8 @@ const MIN_SECONDS: f64 = 1.0;
 
 /// Greatest number of pairs of a sender and a kind of messages that have slow receivers.
 const MAX_SLOW_BROADCASTS: u32 = 16;
+
+const MAX_CHURN_BURSTS: u32 = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Pattern {
@@ -97,6 +100,10 @@ const STORM: Mix = &[
     (0.2, &[Loss]),
 ];
 
+/// Nothing is cut off, so the membership protocol keeps running, but on stale news.
+const LATE: Mix =
+    &[(0.75, &[Stragglers, Stragglers, BareQuorums]), (0.25, &[Duplicates]), (0.25, &[Loss, LossOfKind])];
+
 /// What runs have shown of a program's messages.
 pub struct DenseFaults {
     /// For each kind: the seconds of its first and its last message in the run without faults.
@@ -105,12 +112,10 @@ pub struct DenseFaults {
     kinds: BTreeSet<String>,
     /// Those of the run without faults that go to several nodes at once.
     broadcasts: Vec<String>,
-    /// Faults excuse missed deadlines, so delays can be longer than programs have to tolerate.
-    has_excuses: bool,
 }
 
 impl DenseFaults {
-    pub fn new(first: &BTreeMap<String, Activity>, has_excuses: bool) -> DenseFaults {
+    pub fn new(first: &BTreeMap<String, Activity>) -> DenseFaults {
         let active_times =
             first.values().map(|kind| (kind.first.as_secs_f64(), kind.last.as_secs_f64())).collect();
         let broadcasts = first
@@ -118,7 +123,7 @@ impl DenseFaults {
             .filter(|(_, kind)| kind.is_selectable && kind.is_broadcast)
             .map(|(name, _)| name.clone())
             .collect();
-        let mut dense = DenseFaults { active_times, broadcasts, kinds: BTreeSet::new(), has_excuses };
+        let mut dense = DenseFaults { active_times, broadcasts, kinds: BTreeSet::new() };
         dense.learn(first);
         dense
     }
@@ -143,7 +148,14 @@ impl DenseFaults {
         let is_allowed = |pattern: &Pattern| generator.kinds.contains(&pattern.kind());
         // In a short time, the order of messages matters more than timeouts.
         let is_short = to - from < until / 2.0;
-        let mix = if is_short && is_allowed(&BareQuorums) { ORDER } else { one_of(&[CUTS, STORM], random) };
+        let has_churn = generator.has_churn() && random.below(2) == 0;
+        let mix = if has_churn && random.below(2) == 0 {
+            LATE
+        } else if is_short && is_allowed(&BareQuorums) {
+            ORDER
+        } else {
+            one_of(&[CUTS, STORM], random)
+        };
         let mut patterns = Vec::new();
         for (probability, choices) in mix {
             let count = u32::from(random.unit() < *probability);
@@ -151,6 +163,9 @@ impl DenseFaults {
         }
         let mut run = DenseRun { dense: self, generator, targets, case, random, from, to };
         patterns.into_iter().for_each(|pattern| run.add_pattern(pattern));
+        if has_churn {
+            churn::add_bursts(&mut case.script, generator, (from, to), MAX_CHURN_BURSTS, random);
+        }
     }
 
     /// The time in which one kind of messages is sent, and some more, because faults slow a protocol down. For a kind that is
@@ -267,7 +282,7 @@ impl DenseRun<'_> {
     fn delay(&mut self) -> Duration {
         let longest = ((self.to - self.from) / 6.0).max(MIN_SECONDS);
         let delay = round_to_millis(log_uniform(longest / 4.0, longest, self.random));
-        if self.dense.has_excuses { delay } else { delay.min(TOLERATED_DELAY) }
+        if self.generator.limits.has_short_delays { delay.min(TOLERATED_DELAY) } else { delay }
     }
 
     fn partition(&mut self) -> Fault<NodeSelector> {
@@ -304,8 +319,8 @@ mod tests {
                 (one_of(&[1, 2, 3, 5, 40], random), round_to_millis(log_uniform(0.01, 600.0, random)));
             let (kinds, has_excuses) =
                 (some_of(FaultKind::value_variants().to_vec(), 9, random), random.below(2) == 0);
-            let generator =
-                FaultGenerator { nodes, twins: Vec::new(), until, kinds, limits: FaultLimits::default() };
+            let limits = FaultLimits { has_short_delays: !has_excuses, ..FaultLimits::default() };
+            let generator = FaultGenerator { nodes, twins: Vec::new(), until, kinds, limits };
             let last = until.mul_f64(random.unit());
             let activity = Activity {
                 first: last / 2,
@@ -325,7 +340,7 @@ mod tests {
                 targeted: Vec::new(),
             };
             let targets = Targets::new(&generator, &case, &[]);
-            DenseFaults::new(&[("vote".to_owned(), activity)].into(), has_excuses)
+            DenseFaults::new(&[("vote".to_owned(), activity)].into())
                 .add_to(&mut case, &generator, &targets, random);
             for rule in &case.script.faults {
                 let delay = rule.fault.longest_delay();
@@ -333,7 +348,8 @@ mod tests {
                     rule.when.last() + delay <= until && (has_excuses || delay <= TOLERATED_DELAY),
                     "{rule}"
                 );
-                assert!(generator.kinds.contains(&FaultKind::named(rule.fault.name()).unwrap()), "{rule}");
+                let kinds = [FaultKind::named(rule.fault.name()).ok(), FaultKind::of(&rule.fault)];
+                assert!(kinds.iter().flatten().any(|kind| generator.kinds.contains(kind)), "{rule}");
                 let read = Script::parse(&rule.to_string()).unwrap_or_else(|error| panic!("{rule}: {error}"));
                 FaultPlan::new(&read, nodes, seed).unwrap_or_else(|error| panic!("{rule}: {error}"));
                 rules += 1;

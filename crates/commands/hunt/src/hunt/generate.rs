@@ -1,7 +1,8 @@
 //! Generates faults: a few random rules, and simpler variants of a script. Pure: every choice comes from the generator
 //! that the caller passes.
 //!
-//! Half of the rules begin within 2 s of each other. A majority of the nodes is always up.
+//! Half of the rules begin within 2 s of each other. A majority of the nodes is always up, and joins and leaves keep
+//! the [quorum](super::quorums) of each replicated group.
 //!
 //! If the application has conditions of `check.eventually`, the last fault ends early enough for the longest
 //! of them. A first run without faults tells how long that is. If the runs are too short for it, the hunt
@@ -209,8 +210,10 @@ impl FaultGenerator {
             },
             FaultKind::Wipe => Fault::Restart { nodes: one, mode: CrashMode::Killed, keeps_files: false },
             FaultKind::Join => Fault::Join(one),
-            FaultKind::Leave if mode == CrashMode::Gracefully => Fault::Leave(one, mode),
-            FaultKind::Leave => Fault::Leave(one, CrashMode::Killed),
+            FaultKind::Leave | FaultKind::GracefulLeave => Fault::Leave(one, kind.leave_mode(random)),
+            FaultKind::Blackout => {
+                Fault::Restart { nodes: NodeSelector::All, mode: CrashMode::Silently, keeps_files: true }
+            }
             FaultKind::Corrupt => Fault::Corrupt(some, share(random)),
             FaultKind::Disk => match random.below(3) {
                 0 => Fault::FullDisk(one),
@@ -218,6 +221,10 @@ impl FaultGenerator {
                 _ => Fault::WriteErrors(one, share(random)),
             },
         }
+    }
+
+    pub fn has_churn(&self) -> bool {
+        self.kinds.iter().any(|kind| kind.is_churn())
     }
 
     pub fn minority(&self) -> u32 {
@@ -230,6 +237,14 @@ impl FaultGenerator {
         rules.last().is_none_or(|rule| rule.fault.targets().iter().all(exist))
             && self.limits.allow(rules)
             && self.keeps_majority(rules)
+            && (rules.last().is_none_or(|rule| !rule.fault.is_churn()) || self.keeps_quorums(rules))
+    }
+
+    /// Whether each replicated group has a quorum of members that neither join nor leave. Unlike a count of the members at each
+    /// moment, this stays true when the shrinker removes a rule.
+    pub fn keeps_quorums(&self, rules: &[FaultRule]) -> bool {
+        let churn = rules.iter().filter(|rule| rule.fault.is_churn());
+        self.limits.have_quorums(&churn.flat_map(|rule| nodes_down(&rule.fault)).collect(), self.nodes)
     }
 
     fn keeps_majority(&self, rules: &[FaultRule]) -> bool {

@@ -1,15 +1,20 @@
 //! Injects the targeted faults of a run at their injection points, and describes these in words.
 
+use splay_drivers::driver::{FileChange, Step};
 use splay_model::faults::{CrashMode, Fault};
 use splay_model::script::{FaultRule, RuleTime};
 use splay_simulator::dissect::points::{Point, Points, StepName};
 use splay_simulator::steps::NodeStep;
 
 use super::generate::FaultGenerator;
+use super::messages::FileUse;
 use super::targets::TargetedFault;
 
 /// Recurring faults end after this number of injections.
 const MAX_INJECTED: usize = 40;
+
+/// A run reports the times of at most this many writes, spread over the time of faults.
+const MAX_WRITES: u32 = 200;
 
 /// The injection points of one run.
 pub struct Injector {
@@ -25,6 +30,7 @@ pub struct Injector {
     pub injected: Vec<(TargetedFault, String)>,
     /// A sentence for each fault that began at a step.
     pub sentences: Vec<String>,
+    pub files: FileUse,
 }
 
 impl Injector {
@@ -37,6 +43,7 @@ impl Injector {
             rules,
             injected: Vec::new(),
             sentences: Vec::new(),
+            files: FileUse::default(),
         }
     }
 
@@ -45,6 +52,7 @@ impl Injector {
         if step.at >= self.generator.until {
             return None;
         }
+        self.note_file_use(step);
         let point = self.points.before(step)?;
         let rule = point.number.and_then(|count| self.inject(&point, count, step));
         if self.has_rule_at_step || !self.injected.is_empty() {
@@ -52,6 +60,20 @@ impl Injector {
         }
         self.points.pass(step.node, point);
         rule
+    }
+
+    fn note_file_use(&mut self, step: &NodeStep<'_>) {
+        let Step::File(change, _) = step.step else { return };
+        if change == FileChange::Sync {
+            self.files.has_synced = true;
+        } else if self
+            .files
+            .writes
+            .last()
+            .is_none_or(|last| *last + self.generator.until / MAX_WRITES < step.at)
+        {
+            self.files.writes.push(step.at);
+        }
     }
 
     /// Adds a sentence for each fault that begins at this point.

@@ -2,6 +2,12 @@
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
+use splay_model::faults::{CrashMode, Fault};
+use splay_model::script::NodeSelector;
+use splay_model::seed::SplitMix64;
+
+use super::blackout::is_blackout;
+use super::limits::struck_nodes;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 pub enum FaultKind {
@@ -35,20 +41,47 @@ pub enum FaultKind {
     Disk,
     /// Start a node late, as churn does.
     Join,
-    /// Stop a node for good, as churn does.
+    /// Remove a node, gracefully or not, as churn does.
     Leave,
+    /// Remove a node, but always call its job.on_stop first.
+    GracefulLeave,
+    /// Cut the power to all nodes at once.
+    Blackout,
 }
 
 impl FaultKind {
     pub fn is_churn(self) -> bool {
-        matches!(self, FaultKind::Join | FaultKind::Leave)
+        matches!(self, FaultKind::Join | FaultKind::Leave | FaultKind::GracefulLeave)
+    }
+
+    /// Chooses how a leave of this kind stops its node.
+    pub fn leave_mode(self, random: &mut SplitMix64) -> CrashMode {
+        if self == FaultKind::Leave && random.below(2) == 0 {
+            CrashMode::Killed
+        } else {
+            CrashMode::Gracefully
+        }
+    }
+
+    /// The narrowest kind that includes a fault; `None`: hunts never generate it.
+    pub fn of(fault: &Fault<NodeSelector>) -> Option<FaultKind> {
+        match fault {
+            _ if is_blackout(fault) => Some(FaultKind::Blackout),
+            Fault::Leave(_, CrashMode::Gracefully) => Some(FaultKind::GracefulLeave),
+            Fault::Reset(_) => Some(FaultKind::Reset),
+            _ => struck_nodes(fault).map(|(kind, _)| kind).or_else(|| FaultKind::named(fault.name()).ok()),
+        }
+    }
+
+    pub fn name(self) -> String {
+        self.to_possible_value().expect("--kinds accepts every kind").get_name().to_owned()
     }
 
     pub fn needs_sandbox(self) -> bool {
         matches!(self, FaultKind::Wipe | FaultKind::Disk)
     }
 
-    /// The kind that `--kinds` calls so.
+    /// Parses a word of `--kinds`.
     pub fn named(name: &str) -> Result<FaultKind, String> {
         FaultKind::from_str(name.trim(), true).map_err(|_| format!("no kind of fault is called `{name}`"))
     }

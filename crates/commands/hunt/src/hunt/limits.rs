@@ -11,6 +11,7 @@ use splay_reporters::instance_set::InstanceSet;
 
 use super::generate::listed_nodes;
 use super::kind::FaultKind;
+use super::quorums::ReplicatedGroup;
 
 /// Which nodes faults may affect.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -19,6 +20,9 @@ pub struct FaultLimits {
     pub spared: Vec<SparedNodes>,
     /// Greatest number of nodes that faults of a kind affect in one run.
     pub at_most: Vec<MostNodes>,
+    pub replicated: Vec<ReplicatedGroup>,
+    /// No fault excuses a missed deadline, so delays must stay within what programs have to tolerate.
+    pub has_short_delays: bool,
 }
 
 /// A value of `--spare`: nodes that no fault affects, `1-3` or `clients`, or none of one kind, `crash:1`.
@@ -52,7 +56,8 @@ fn fault_kind(name: &str) -> Result<FaultKind, String> {
     if STRIKING_KINDS.contains(&kind) {
         Ok(kind)
     } else {
-        Err(format!("{name} concerns connections, not nodes"))
+        let kinds = STRIKING_KINDS.map(FaultKind::name).join(", ");
+        Err(format!("`{name}` can't be limited to particular nodes; expected one of {kinds}"))
     }
 }
 
@@ -76,21 +81,38 @@ impl FromStr for Spare {
             Some((kind, nodes)) => (Some(fault_kind(kind)?), nodes),
             None => (None, text),
         };
-        let is_name = nodes.starts_with(|first: char| first.is_ascii_alphabetic());
-        let target =
-            if is_name { SpareTarget::Group(nodes.to_owned()) } else { SpareTarget::Nodes(nodes.parse()?) };
-        Ok(Spare { kind, target })
+        Ok(Spare { kind, target: nodes.parse()? })
     }
+}
+
+impl FromStr for SpareTarget {
+    type Err = String;
+
+    fn from_str(nodes: &str) -> Result<SpareTarget, String> {
+        let is_name = nodes.starts_with(|first: char| first.is_ascii_alphabetic());
+        Ok(if is_name { SpareTarget::Group(nodes.to_owned()) } else { SpareTarget::Nodes(nodes.parse()?) })
+    }
+}
+
+impl SpareTarget {
+    fn nodes(&self, groups: &Groups) -> Result<InstanceSet, String> {
+        match self {
+            SpareTarget::Nodes(nodes) => Ok(nodes.clone()),
+            SpareTarget::Group(name) => Ok(groups.members(name)?.into_iter().collect()),
+        }
+    }
+}
+
+/// Parses a list of nodes, or the name of a group.
+pub fn named_nodes(text: &str, groups: &Groups) -> Result<InstanceSet, String> {
+    text.parse::<SpareTarget>()?.nodes(groups)
 }
 
 /// Replaces the names of groups by their members.
 pub fn spared_nodes(spare: &[Spare], groups: &Groups) -> Result<Vec<SparedNodes>, String> {
     let mut spared = Vec::new();
     for Spare { kind, target } in spare {
-        let nodes = match target {
-            SpareTarget::Nodes(nodes) => nodes.clone(),
-            SpareTarget::Group(name) => groups.members(name)?.into_iter().collect(),
-        };
+        let nodes = target.nodes(groups)?;
         spared.extend((nodes.last() > 0).then_some(SparedNodes { kind: *kind, nodes }));
     }
     Ok(spared)
@@ -118,6 +140,11 @@ impl FaultLimits {
         self.spared.iter().any(|spared| spared.kind.is_none() && spared.nodes.contains(node))
     }
 
+    /// Whether every replicated group has a quorum without the `absent` nodes, in a run of `nodes` nodes.
+    pub fn have_quorums(&self, absent: &BTreeSet<u32>, nodes: u32) -> bool {
+        self.replicated.iter().all(|group| group.has_quorum(absent, nodes))
+    }
+
     pub fn allow(&self, rules: &[FaultRule]) -> bool {
         if self.spared.is_empty() && self.at_most.is_empty() {
             return true;
@@ -138,7 +165,7 @@ impl FaultLimits {
 }
 
 /// The kind of a fault of nodes, and its nodes.
-fn struck_nodes(fault: &Fault<NodeSelector>) -> Option<(FaultKind, Vec<u32>)> {
+pub fn struck_nodes(fault: &Fault<NodeSelector>) -> Option<(FaultKind, Vec<u32>)> {
     let (kind, nodes) = match fault {
         Fault::Pause(nodes) => (FaultKind::Pause, nodes),
         Fault::Crash { nodes, .. } => (FaultKind::Crash, nodes),
@@ -167,6 +194,7 @@ mod tests {
             spared: spared_nodes(&["crash:1", "5"].map(|text| text.parse().unwrap()), &Groups::default())
                 .unwrap(),
             at_most: vec!["disk:1".parse().unwrap()],
+            ..FaultLimits::default()
         };
         let rules = |text: &str| Script::parse(text).unwrap().faults;
         for allowed in
@@ -179,7 +207,7 @@ mod tests {
         {
             assert!(!limits.allow(&rules(refused)), "{refused}");
         }
-        assert!("loss:1".parse::<Spare>().unwrap_err().contains("connections"));
+        assert!("loss:1".parse::<Spare>().unwrap_err().contains("particular nodes"));
         assert!("disk".parse::<MostNodes>().is_err() && "heat:1".parse::<MostNodes>().is_err());
     }
 }

@@ -45,4 +45,13 @@ pub struct Injections {
     pub injected: Vec<(TargetedFault, String)>,
     /// A sentence for each fault that began at a step.
     pub sentences: Vec<String>,
+    pub files: FileUse,
+}
+
+/// What the nodes did with their files in the time of faults.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct FileUse {
+    /// The times of a sample of the changes.
+    pub writes: Vec<Duration>,
+    pub has_synced: bool,
 }

@@ -1,9 +1,12 @@
 //! `splay hunt`: runs many simulations with different seeds and faults until one violates a check, then
-//! shrinks that run. `planner.rs` chooses the runs, with faults from `generate.rs`, `targets.rs`, `dense.rs` and `permanent.rs`.
+//! shrinks that run. `planner.rs` chooses the runs, with faults from `generate.rs`, `targets.rs`, `dense.rs`,
+//! `combined.rs`, `churn.rs`, `blackout.rs` and `permanent.rs`.
 //! `runner.rs` executes them in processes of their own, and `shrink/` shrinks the failing one.
 
 pub mod args;
 mod assumptions;
+mod blackout;
+mod churn;
 mod combined;
 mod corpus;
 mod coverage_page;
@@ -17,6 +20,7 @@ mod messages;
 mod permanent;
 mod planner;
 mod pool;
+mod quorums;
 mod report;
 mod runner;
 mod runners;
@@ -24,6 +28,7 @@ mod search;
 mod shrink;
 mod targets;
 mod twins;
+mod untried;
 mod verdict;
 
 use std::collections::BTreeMap;
@@ -46,14 +51,16 @@ use splay_reporters::results::Results;
 use splay_runtime::program::Program;
 
 use args::{DEFAULT_RUNS, HuntArgs};
+use blackout::Blackouts;
 use corpus::Corpus;
 use generate::FaultGenerator;
-use kind::{DEFAULT_KINDS, REORDERING_KINDS};
+use kind::{DEFAULT_KINDS, FaultKind, REORDERING_KINDS};
 use limits::{FaultLimits, spared_nodes};
 use messages::RunOutcome;
 use permanent::PermanentFaults;
-use planner::{Planner, RunSpace};
+use planner::{Planner, RunSpace, counts_as_violation};
 use pool::RunnerPool;
+use quorums::ReplicatedGroup;
 use report::HuntReport;
 use runners::Runners;
 use search::{Search, SearchStats};
@@ -125,14 +132,19 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let user_faults = own.is_some();
     let kinds = match (&args.kinds[..], user_faults) {
         ([], true) => REORDERING_KINDS.to_vec(),
-        ([], false) => DEFAULT_KINDS.to_vec(),
+        ([], false) => [&DEFAULT_KINDS[..], &[FaultKind::Blackout]].concat(),
         (kinds, _) => kinds.to_vec(),
     };
     let has_disk_kind = kinds.iter().any(|kind| kind.needs_sandbox());
     sim::options::warn_of_disk_faults(&spec, own.as_ref(), has_disk_kind);
     let spared = spared_nodes(&args.spare, &spec.groups)
         .map_err(|error| Failure::Usage(format!("--spare: {error}")))?;
-    let limits = FaultLimits { spared, at_most: args.at_most.clone() };
+    let limits = FaultLimits {
+        spared,
+        at_most: args.at_most.clone(),
+        replicated: ReplicatedGroup::of_job(&spec.groups),
+        has_short_delays: user_faults,
+    };
     let twins = TwinChoice::new(args.twins.unwrap_or(0), spec.instances, &limits).map_err(Failure::Usage)?;
     let script = twins.first(&own.unwrap_or_default());
     let has_twins = script.twin_count() > 0;
@@ -168,7 +180,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     (pool.judge_after, pool.own_faults) = (Some(judge_after), user_faults.then(|| start.script.clone()));
     pool.failures = args.failures;
     pool.with_churn = spec.churn.is_some().then(|| spec.clone());
-    let first = run_once(&start, &mut pool, &interrupt)?;
+    let mut first = run_once(&start, &mut pool, &interrupt)?;
     first.warnings.iter().for_each(|warning| print_status(&format!("warning: {warning}")));
     // The search makes this run again, and a runner tells things once.
     stats.add_seen(1, &first.seen);
@@ -192,6 +204,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         let lacks_verdict = pool.needs_verdict && first.verdict != VerdictState::Given;
         pool.failures = !lacks_verdict;
     }
+    assumptions::take_groups(&mut first.tolerated, &spec.groups, &mut pool.generator)?;
     if args.kinds.is_empty() {
         if !user_faults {
             assumptions::add_tolerated(&first.tolerated, &mut pool.generator)?;
@@ -207,6 +220,8 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         // The first instance is the judge.
         pool.generator.limits.spare_from_churn(1);
     }
+    let is_requested = !args.kinds.is_empty() || first.tolerated.contains(&FaultKind::Blackout.name());
+    let blackouts = plan_blackouts(is_requested, &start, &first, early_end, &mut pool, &interrupt)?;
     let generator = pool.generator.clone();
     let permanent = args
         .permanent
@@ -228,6 +243,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         early_end,
         twins,
         permanent,
+        blackouts,
         varies_latency: args.world.network.has_default_latency(),
         varies_size: !user_faults && !has_fixed_size,
         kept: corpus.as_ref().map_or(&[], |corpus| &corpus.cases),
@@ -283,6 +299,46 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
         () if report.unchecked().is_some() => STATUS_UNCHECKED,
         () => 0,
     }))
+}
+
+/// Decides whether the hunt has [blackouts](blackout). They have runs of their own, so they leave the generator's kinds.
+fn plan_blackouts(
+    is_requested: bool,
+    start: &TestCase,
+    first: &RunOutcome,
+    until: Duration,
+    pool: &mut RunnerPool,
+    interrupt: &Interrupt,
+) -> Result<Option<Blackouts>, Failure> {
+    let (files, kinds) = (&first.injections.files, &mut pool.generator.kinds);
+    let may_recover =
+        kinds.contains(&FaultKind::Restart) && !files.writes.is_empty() && first.found.is_none();
+    if kinds.extract_if(.., |kind| *kind == FaultKind::Blackout).count() == 0
+        || !(is_requested || may_recover)
+    {
+        return Ok(None);
+    }
+    let Some(blackouts) = Blackouts::new(&pool.generator, &files.writes) else {
+        note("skipping blackout faults, because too few nodes are allowed to restart");
+        return Ok(None);
+    };
+    let reason = if is_requested {
+        None
+    } else if files.has_synced {
+        let clean = blackouts.clean_restarts(start, until);
+        let found = run_once(&clean, pool, interrupt)?.found;
+        let found =
+            found.filter(|found| counts_as_violation(found, &clean.script, None, &pool.generator.limits));
+        found.map(|found| format!("`{}` is violated even when all nodes restart cleanly", found.name))
+    } else {
+        Some("the program never syncs its files".to_owned())
+    };
+    let Some(reason) = reason else { return Ok(Some(blackouts)) };
+    note(&format!(
+        "skipping blackout faults, because {reason}; if the program should survive a power failure of all nodes, add \
+        `check.tolerates \"blackout\"`"
+    ));
+    Ok(None)
 }
 
 /// `-n` has the default 1, with which no fault of the network has any effect.

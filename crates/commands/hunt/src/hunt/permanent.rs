@@ -63,7 +63,10 @@ impl PermanentFaults {
         for (nodes, minority) in &self.candidates {
             // The smallest core has no node to spare, so it comes most often.
             let count = one_of(&[*minority, 1 + random.below(*minority)], random);
-            outside.extend(some_of(nodes.iter().copied(), count, random));
+            for node in some_of(nodes.iter().copied(), count, random) {
+                let absent = outside.iter().copied().chain([node]).collect();
+                outside.extend(generator.limits.have_quorums(&absent, generator.nodes).then_some(node));
+            }
         }
         let nodes = node_set((1..=generator.nodes).filter(|node| !outside.contains(node)));
         script.groups.push(NodeGroup { name: Core::GROUP.to_owned(), nodes, span: SourceSpan::default() });

@@ -5,7 +5,8 @@
 //! * Of runs 41 to 200, three quarters have faults at injection points, and the others dense faults.
 //! * From run 201, four fifths have dense faults, and the others random or targeted ones.
 //! * From run 41, every eighth run has faults that hit one node together instead, and if the program tolerates
-//!   joins and leaves, every eighth has only those.
+//!   joins and leaves, every eighth has bursts of those.
+//! * From run 10, every eighth run also has a blackout, if the program recovers from disk.
 //! * The first run has the default latency of 20 ms. Of the others a quarter has it too. The rest draw the
 //!   latency of each message from 5 to 60 ms or from 1 to 300 ms, so that messages overtake each other.
 //!   `--latency`, `--jitter` or `--topology` fixes the network of all runs. Shrinking returns to the default
@@ -22,14 +23,16 @@ use splay_model::script::{FaultRule, Script};
 use splay_model::seed::{Purpose, SplitMix64};
 use splay_report::checks::CheckKind;
 
+use super::blackout::Blackouts;
 use super::dense::DenseFaults;
 use super::draw::one_of;
 use super::generate::{FaultGenerator, active_periods};
+use super::limits::FaultLimits;
 use super::messages::RunOutcome;
 use super::permanent::PermanentFaults;
 use super::targets::Targets;
 use super::twins::TwinChoice;
-use super::{TestCase, combined};
+use super::{TestCase, churn, combined};
 use crate::monitor::FoundViolation;
 
 /// The first runs have only a few faults at random times, which suffice for plain mistakes.
@@ -39,8 +42,11 @@ const SPARSE_RUNS: u64 = 40;
 /// ones, four of five have dense faults.
 const TARGETED_RUNS: u64 = 200;
 
-/// One in this many runs has combined faults, and one has only churn.
+/// One in this many runs has combined faults, one has bursts of churn, and one has a blackout.
 const SPECIAL_RUNS: u64 = 8;
+
+/// Runs with nothing but churn have few bursts, so that a later one doesn't repair the damage.
+const MAX_CHURN_BURSTS: u32 = 2;
 
 /// Protocols that agree need three nodes.
 const SMALLEST_CLUSTER: u32 = 3;
@@ -68,6 +74,7 @@ pub struct RunSpace<'a> {
     /// Runs of earlier hunts, which come first.
     pub kept: &'a [TestCase],
     pub permanent: Option<PermanentFaults>,
+    pub blackouts: Option<Blackouts>,
 }
 
 impl RunSpace<'_> {
@@ -102,10 +109,16 @@ impl RunSpace<'_> {
         let since = found.at.saturating_sub(found.within?);
         let mut calm = case.clone();
         calm.script.faults.retain(|rule| rule.when.start() < since);
-        let has_cause = calm.script.faults.iter().any(|rule| excuses(rule, found));
+        let limits = &self.generator.limits;
+        let has_cause = calm.script.faults.iter().any(|rule| excuses(rule, found, limits));
         (has_cause
             && calm != *case
-            && counts_as_violation(found, &calm.script, self.user_faults.then_some(&self.start.script)))
+            && counts_as_violation(
+                found,
+                &calm.script,
+                self.user_faults.then_some(&self.start.script),
+                limits,
+            ))
         .then_some(calm)
     }
 }
@@ -122,7 +135,7 @@ impl<'a> Planner<'a> {
     /// `first`: the outcome of the run without generated faults.
     pub fn new(space: RunSpace<'a>, first: &RunOutcome) -> Planner<'a> {
         let targets = Targets::new(space.generator, &space.start, &first.injections.points);
-        let dense = DenseFaults::new(&first.activity, !space.user_faults);
+        let dense = DenseFaults::new(&first.activity);
         Planner { space, targets, dense, follow_ups: Vec::new() }
     }
 
@@ -149,18 +162,34 @@ impl<'a> Planner<'a> {
         if let Some(permanent) = space.permanent.as_ref().filter(|_| random.below(2) == 0) {
             return self.permanent_case(permanent, bare, random);
         }
+        let mut case = self.temporary_case(number, bare, &generator, random);
+        // A blackout is drawn last, so the other runs are the same with and without blackouts.
+        let is_due = number > SPECIAL_RUNS && number % SPECIAL_RUNS == 1 || generator.kinds.is_empty();
+        if let Some(blackouts) = self.space.blackouts.as_ref().filter(|_| is_due) {
+            blackouts.add_to(&mut case, &self.space.start, &generator, random);
+        }
+        case
+    }
+
+    fn temporary_case(
+        &mut self,
+        number: u64,
+        bare: TestCase,
+        generator: &FaultGenerator,
+        random: &mut SplitMix64,
+    ) -> TestCase {
         let sparse = TestCase { script: generator.add_rules(&bare.script, random), ..bare.clone() };
         if number < SPARSE_RUNS {
             return sparse;
         }
-        if let Some(case) = special_case(number, &bare, &generator, random) {
+        if let Some(case) = special_case(number, &bare, generator, random) {
             return case;
         }
         let choice = random.below(8);
         let is_dense = if number < TARGETED_RUNS { choice >= 6 } else { random.below(5) > 0 };
         if is_dense {
             let mut dense = bare.clone();
-            self.dense.add_to(&mut dense, &generator, &self.targets, random);
+            self.dense.add_to(&mut dense, generator, &self.targets, random);
             // The kinds of the hunt may allow none of its patterns.
             if dense != bare {
                 return dense;
@@ -168,7 +197,7 @@ impl<'a> Planner<'a> {
         }
         let targeted = match choice {
             0..4 => Some(TestCase {
-                script: space.start.script.clone(),
+                script: self.space.start.script.clone(),
                 targeted: self.targets.usual_faults(random),
                 ..bare
             }),
@@ -199,7 +228,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// A run with combined faults or with churn alone, if its number calls for one and the kinds of the hunt allow it.
+/// A run with combined faults or with churn, if its number calls for one and the kinds of the hunt allow it.
 fn special_case(
     number: u64,
     bare: &TestCase,
@@ -210,7 +239,11 @@ fn special_case(
     // These runs have odd numbers, so their faults end early enough for the longest deadline.
     match number % SPECIAL_RUNS {
         3 => combined::add_to(&mut case.script, generator, random),
-        7 if generator.kinds.iter().any(|kind| kind.is_churn()) => {
+        7 if generator.has_churn() && random.below(4) > 0 => {
+            let period = (0.0, generator.until.as_secs_f64());
+            churn::add_bursts(&mut case.script, generator, period, MAX_CHURN_BURSTS, random);
+        }
+        7 if generator.has_churn() => {
             let kinds = generator.kinds.iter().copied().filter(|kind| kind.is_churn()).collect();
             case.script = FaultGenerator { kinds, ..generator.clone() }.add_rules(&case.script, random);
         }
@@ -224,23 +257,31 @@ pub fn smallest_cluster(instances: u32) -> u32 {
     (instances / 2 + 1).max(SMALLEST_CLUSTER)
 }
 
-fn excuses(rule: &FaultRule, found: &FoundViolation) -> bool {
+fn excuses(rule: &FaultRule, found: &FoundViolation, limits: &FaultLimits) -> bool {
     match found.kind {
         CheckKind::Converges => rule.fault.restarts_convergence(),
-        _ => rule.fault.excuses_deadlines(),
+        _ => {
+            rule.fault.excuses_deadlines()
+                || limits.replicated.iter().any(|group| group.is_slowed_by(&rule.fault))
+        }
     }
 }
 
 /// Whether a violation counts: a state that must be reached within a time needs that time without faults.
 /// `own` is the script of `--faults`. The program has to keep its deadlines under those faults, but a delay that the hunt has
 /// added to them still restarts a convergence check.
-pub fn counts_as_violation(found: &FoundViolation, script: &Script, own: Option<&Script>) -> bool {
+pub fn counts_as_violation(
+    found: &FoundViolation,
+    script: &Script,
+    own: Option<&Script>,
+    limits: &FaultLimits,
+) -> bool {
     let Some(within) = found.within.filter(|_| script.core().is_none()) else { return true };
     let since = found.at.saturating_sub(within);
     let can_excuse = |rule: &FaultRule| {
         own.is_none_or(|own| !rule.fault.excuses_deadlines() && !own.faults.contains(rule))
     };
-    let faults = script.faults.iter().filter(|rule| can_excuse(rule) && excuses(rule, found));
+    let faults = script.faults.iter().filter(|rule| can_excuse(rule) && excuses(rule, found, limits));
     let mut times = faults.flat_map(active_periods);
     !times.any(|(from, to)| from <= found.at && to.is_none_or(|to| to > since))
 }
@@ -252,6 +293,7 @@ mod tests {
     #[test]
     fn a_deadline_needs_time_without_faults() {
         let script = Script::parse("from 10s to 20s partition {1}\nfrom 0s to 60s delay 5ms\n").unwrap();
+        let limits = FaultLimits::default();
         let found = |at: u64, within: Option<u64>| FoundViolation {
             at: Duration::from_secs(at),
             instance: Some(1),
@@ -260,10 +302,10 @@ mod tests {
             within: within.map(Duration::from_secs),
             ..FoundViolation::default()
         };
-        assert!(counts_as_violation(&found(15, None), &script, None));
-        assert!(counts_as_violation(&found(9, Some(9)), &script, None));
-        assert!(!counts_as_violation(&found(25, Some(9)), &script, None));
-        assert!(counts_as_violation(&found(30, Some(9)), &script, None));
-        assert!(counts_as_violation(&found(25, Some(9)), &script, Some(&script)));
+        assert!(counts_as_violation(&found(15, None), &script, None, &limits));
+        assert!(counts_as_violation(&found(9, Some(9)), &script, None, &limits));
+        assert!(!counts_as_violation(&found(25, Some(9)), &script, None, &limits));
+        assert!(counts_as_violation(&found(30, Some(9)), &script, None, &limits));
+        assert!(counts_as_violation(&found(25, Some(9)), &script, Some(&script), &limits));
     }
 }

@@ -26,6 +26,7 @@ use super::args::HuntArgs;
 use super::messages::RunOutcome;
 use super::pool::RunnerPool;
 use super::search::{FailingRun, SearchStats};
+use super::untried::Untried;
 use super::{TestCase, coverage_page, note};
 use crate::explain::{self, explain};
 use crate::monitor::{FaultEvents, FoundViolation, Judgement};
@@ -242,6 +243,7 @@ impl<'a> HuntReport<'a> {
             "permanent": self.args.permanent,
             "permanent_progress": self.stats.permanent_progress,
             "never_reached": unreached,
+            "not_tried": Untried::of(&self.stats, self.spec).names(),
             "checks": self.stats.checks,
             "violation": self.violation,
         });
@@ -308,11 +310,13 @@ impl<'a> HuntReport<'a> {
                 print_status(&format!(
                     "covered: permanent faults in {permanent} of the runs, and a deadline or convergence check held in {permanent_progress} of those"
                 ));
-            } else {
-                let has_script = self.args.world.scenario.faults.is_some();
-                let scope = if has_script { ", beyond those of --faults" } else { " (--permanent)" };
-                print_status(&format!("not tried: crashes and cuts that never end{scope}"));
             }
+            let scope = if self.args.world.scenario.faults.is_some() {
+                "; except as scripted in --faults"
+            } else {
+                ""
+            };
+            print_status(&format!("not tried: {}{scope}", Untried::of(&self.stats, self.spec).text()));
             return print_status(&format!(
                 "coverage: {}",
                 self.results.folder().join(coverage_page::FILE).display()

@@ -70,6 +70,7 @@ fn run(base: &RunSpec, program: &Arc<Program>, request: RunRequest) -> Result<Ru
         points: std::mem::take(&mut injector.points.counts).into_iter().collect(),
         injected: std::mem::take(&mut injector.injected),
         sentences: std::mem::take(&mut injector.sentences),
+        files: std::mem::take(&mut injector.files),
     };
     Ok(RunOutcome { injections, ..outcome })
 }

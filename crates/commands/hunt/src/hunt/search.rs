@@ -6,10 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use splay_common::failure::Failure;
+use splay_model::script::Script;
 use splay_report::checks::{Check, CheckKind, CheckState, Checks, Gap};
 use splay_reporters::check_results::VerdictState;
 use splay_simulator::dissect::points::PointKind;
 
+use super::kind::FaultKind;
 use super::messages::RunOutcome;
 use super::planner::{Planner, counts_as_violation};
 use super::pool::{FinishedRun, RunId, RunnerPool};
@@ -72,6 +74,8 @@ pub struct SearchStats {
     pub sizes: BTreeSet<u32>,
     /// For each kind of fault, the number of runs in which it began.
     pub faults: BTreeMap<String, u64>,
+    /// The kinds of the generated rules that began in some run.
+    pub tried: BTreeSet<FaultKind>,
     /// Runs that reached new states.
     pub productive: Vec<TestCase>,
 }
@@ -121,7 +125,7 @@ impl Search<'_> {
                 && let Some(number) = in_progress.remove(&id).filter(|number| *number < last)
             {
                 let counts = |found: &&FoundViolation| {
-                    counts_as_violation(found, &case.script, pool.own_faults.as_ref())
+                    counts_as_violation(found, &case.script, pool.own_faults.as_ref(), &pool.generator.limits)
                 };
                 if let Some(found) = outcome.found.as_ref().filter(counts) {
                     last = number + 1;
@@ -134,6 +138,7 @@ impl Search<'_> {
             while let Some((case, outcome)) = made.get(&stats.runs).filter(|_| stats.runs < last) {
                 let is_failing = failing.as_ref().is_some_and(|failing| failing.run == stats.runs + 1);
                 stats.add(case, outcome, is_failing);
+                stats.add_kinds(case, outcome, pool.own_faults.as_ref());
             }
             control.show_progress(|| stats.line(begun.elapsed()));
         }
@@ -177,7 +182,8 @@ impl SearchStats {
             let check = outcome.checks.iter().find(|check| check.gap == Some(Gap::RestartFailed));
             self.failed_restart = check.map(|check| (self.runs, check.name.clone()));
         }
-        self.excused += u64::from(outcome.excuses_eventually);
+        let is_late = outcome.found.as_ref().is_some_and(|found| found.kind == CheckKind::Eventually);
+        self.excused += u64::from(outcome.excuses_eventually || is_late && !is_failing);
         let convergences = || outcome.checks.iter().filter(|check| check.kind == CheckKind::Converges);
         let is_unagreed =
             convergences().any(|check| matches!(check.gap, Some(Gap::TimeLimit | Gap::Excused)));
@@ -201,6 +207,17 @@ impl SearchStats {
             }
             self.undecided += 1;
         }
+    }
+
+    /// Adds the kinds of the generated rules that began in a run. `own` is the script of `--faults`.
+    fn add_kinds(&mut self, case: &TestCase, outcome: &RunOutcome, own: Option<&Script>) {
+        let begun = case.script.faults.iter().filter(|rule| rule.when.start() <= outcome.now);
+        let generated = begun.filter(|rule| own.is_none_or(|own| !own.faults.contains(rule)));
+        let kinds: BTreeSet<FaultKind> = generated.filter_map(|rule| FaultKind::of(&rule.fault)).collect();
+        if kinds.contains(&FaultKind::Blackout) {
+            *self.faults.entry(FaultKind::Blackout.name()).or_default() += 1;
+        }
+        self.tried.extend(kinds);
     }
 
     /// Adds what a run has reached.

@@ -205,7 +205,7 @@ impl Shrinker<'_> {
         };
         found.name == self.found.name
             && has_same_reason
-            && counts_as_violation(found, script, self.pool.own_faults.as_ref())
+            && counts_as_violation(found, script, self.pool.own_faults.as_ref(), &self.generator.limits)
     }
 
     /// Returns the first of `candidates` that violates the same check with no more fault events, else `case`.
@@ -360,8 +360,11 @@ impl Shrinker<'_> {
                 ..case.clone()
             })
         });
-        let is_allowed =
-            |other: &TestCase| self.user_faults || self.generator.limits.allow(&other.script.faults);
+        let is_allowed = |other: &TestCase| {
+            let (generator, rules) =
+                (self.generator.for_run(other.instances, &other.script), &other.script.faults);
+            self.user_faults || generator.limits.allow(rules) && generator.keeps_quorums(rules)
+        };
         let candidates = candidates.filter(is_allowed).collect();
         let (case, better) = self.try_cases(case, candidates)?;
         if better { self.shorten_run(case) } else { Ok(case) }
