@@ -520,7 +520,7 @@ fn a_hunt_warns_of_nodes_that_give_up_under_faults() {
         let body = body.replace("update:ok()", "if job.position < 3 then update:ok() end");
         splay(&workspace(&body), "hunt app.lua -n3 --seeds=30 --kinds=pause").ended(0).err
     };
-    assert!(hunt(&body).contains("warning: faults make an instance exit in"));
+    assert!(hunt(&body).contains("warning: an instance exited after a fault in"));
     assert!(!hunt(COUNTER).contains("warning"));
 }
 

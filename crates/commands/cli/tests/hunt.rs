@@ -94,7 +94,7 @@ fn a_hunt_without_a_violation_says_what_it_covered() {
     let words = ["hunt", "app.lua", "-n", "3", "--kinds", "duplicate", "--seeds", "4"];
     let outcome = Outcome::of(workspace.splay(&words)).ended(0);
     assert!(
-        outcome.err.contains("splay: covered: 3 instances; runs with duplicate 3; the last new state"),
+        outcome.err.contains("splay: covered: 3 instances; runs with duplicate 3; last new state"),
         "{outcome:?}"
     );
     let page = outcome.err.lines().find_map(|line| line.strip_prefix("splay: coverage: ")).expect("a path");
@@ -115,7 +115,7 @@ fn a_hunt_reports_errors_and_counts_only_faults_with_an_effect() {
     // The first run has no faults.
     let restarts = hunt(&["--kinds=restart", "--seeds=4"]);
     assert!(
-        restarts.contains("fails in 3 of the runs (--failures), first with: app.lua:3: started late"),
+        restarts.contains("failed in 3 of the runs (--failures); first error: app.lua:3: started late"),
         "{restarts}"
     );
     let disks = hunt(&["--kinds=disk", "--seeds=4"]);

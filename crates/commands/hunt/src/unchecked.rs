@@ -10,12 +10,11 @@ pub const STATUS_UNCHECKED: u8 = 5;
 /// Why the absence of violations says nothing; `None`: the search has passed. `checks` are those of all runs together.
 pub fn reason(checks: &Checks) -> Option<String> {
     if checks.is_empty() {
-        let help =
-            "see `splay doc splay.check` and `splay doc proof.judge`, or count failures too with --failures";
+        let help = "see `splay doc splay.check` and `splay doc proof.judge`, or pass --failures to count errors as violations";
         return Some(format!("nothing was checked: {help}"));
     }
     if !checks.has(CheckState::Held) {
-        return Some("nothing was checked: no run has exercised any of the program's checks".to_owned());
+        return Some("nothing was checked: no run exercised any of the program's checks".to_owned());
     }
     let has_progress =
         checks.in_state(CheckState::Held).any(|check| check.kind.demands_progress() && !is_met_by_few(check));
@@ -26,7 +25,7 @@ pub fn reason(checks: &Checks) -> Option<String> {
         ));
     }
     let idle = checks.in_state(CheckState::NeverExercised).find(|check| !is_only_cut_off(check, checks))?;
-    Some(format!("this is no pass, because no run has exercised `{}`", idle.name))
+    Some(format!("the hunt is inconclusive: no run exercised `{}`", idle.name))
 }
 
 /// Whether only a minority of the nodes met a `check.eventually`, while others were still waiting.

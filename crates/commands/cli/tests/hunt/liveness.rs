@@ -53,10 +53,10 @@ fn an_excused_disagreement_is_not_checked_until_the_nodes_agree() {
     let hunt = "hunt app.lua -n3 --kinds=partition --seeds=60";
     let said = splay(&format!("{hunt} --for=30s"), 0).err;
     assert!(!said.contains("not counted"), "{said}");
-    says(&format!("{hunt} --for=16s -- to=once"), 0, "of the runs end before the nodes have to agree");
+    says(&format!("{hunt} --for=16s -- to=once"), 0, "of the runs ended before the nodes had to agree");
     // The nodes have agreed at 15 s. Then a restart gives them more time than the run has.
     says("sim app.lua -n3 --for=30s --faults=restart", 0, "not checked: `all have all`");
-    says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 5, "2 of the runs end before");
+    says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 5, "2 of the runs ended before");
     says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 5, "never end, beyond those of --faults");
     assert!(!splay("sim app.lua -n3 --for=40s --faults=restart", 0).err.contains("not checked"));
 }
@@ -107,7 +107,7 @@ fn permanent_faults_that_cannot_work_are_refused() {
     ] {
         says(&format!("hunt app.lua --permanent {options}"), 2, "--permanent");
     }
-    says("hunt epidemic -n3 --permanent --seeds=6", 0, "demands no progress");
+    says("hunt epidemic -n3 --permanent --seeds=6", 0, "can't check for progress");
     says("hunt chord -n3 --permanent --seeds=6 --for=10s", 5, "try a longer --for");
 }
 
@@ -129,7 +129,7 @@ fn a_hunt_counts_the_runs_with_excused_deadlines() {
     for (runs, is_excused) in [("--seeds=1", false), ("--seeds=10", true)] {
         let words = ["hunt", "app.lua", "-n2", "--kinds=pause", "--latency=20ms", runs];
         let said = Outcome::of(workspace.splay(&words)).ended(0).err;
-        assert_eq!(said.contains("faults excuse a missed deadline in"), is_excused, "{said}");
+        assert_eq!(said.contains("missed a deadline during a fault"), is_excused, "{said}");
     }
 }
 

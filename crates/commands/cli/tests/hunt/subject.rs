@@ -265,8 +265,8 @@ impl Subject {
         let outcome = outcome.ended(0);
         assert_eq!(report["runs"], runs);
         assert_eq!(report["verdicts"], if self.is_judged { runs } else { 0 });
-        let notes = outcome.err.lines().filter_map(|line| line.strip_prefix("splay: note: without "));
-        let declared: Vec<&str> = notes.flat_map(|note| note.split(',').next().unwrap().split(' ')).collect();
+        let notes = outcome.err.lines().filter_map(|line| line.strip_prefix("splay: note: skipping `"));
+        let declared: Vec<&str> = notes.flat_map(|note| note.split('`').next().unwrap().split(' ')).collect();
         assert_eq!(declared, self.limits);
         println!("| {} | correct | {runs} | {:.1} s |", self.file, cpu_seconds() - begun);
     }

@@ -127,7 +127,7 @@ fn a_program_that_ends_before_the_faults_is_unchecked() {
     let workspace = judging("events.thread(function() events.sleep(3) os.exit(0) end)", "return true");
     let (notes, _) = hunt(&workspace, &["--seeds", "2"], 5);
     assert!(
-        notes.contains("the verdict is not checked: the application ends before faults do, at 6s"),
+        notes.contains("the verdict is not checked: the application finishes before the faults end at 6s"),
         "{notes}"
     );
 }
@@ -147,7 +147,10 @@ fn declared_faults_are_left_out_unless_they_are_asked_for() {
         let workspace =
             judging(&format!("check.assume_no('{faults}', 'it forgets') {restarted}"), "return true");
         let (notes, _) = hunt(&workspace, &["--seeds", "60"], 0);
-        assert_eq!(notes, format!("splay: note: without {faults}, unless --kinds is given: it forgets\n"));
+        assert_eq!(
+            notes,
+            format!("splay: note: skipping `{faults}` faults: it forgets (override with --kinds)\n")
+        );
         hunt(&workspace, &["--seeds", "60", "--kinds", "restart"], 1);
     }
 }
@@ -158,5 +161,5 @@ fn a_declaration_is_no_check_and_names_known_kinds() {
         |faults: &str| Workspace::with(&format!("require 'splay.check'.assume_no('{faults}', 'why')"));
     hunt(&declaring("crash"), &["--seeds", "2"], 5);
     let outcome = Outcome::of(declaring("rain").splay(&["hunt", "app.lua"])).ended(2);
-    assert!(outcome.err.contains("check.assume_no: no kind of fault is called `rain`"), "{outcome:?}");
+    assert!(outcome.err.contains("check.assume_no: unknown fault kind `rain`"), "{outcome:?}");
 }

@@ -71,7 +71,7 @@ pub fn apply(
             exclude(fault, groups, generator)
                 .map_err(|error| Failure::Usage(format!("check.assume_no: {error}")))?;
         }
-        note(&format!("without {faults}, unless --kinds is given: {reason}"));
+        note(&format!("skipping `{faults}` faults: {reason} (override with --kinds)"));
     }
     Ok(())
 }
@@ -81,7 +81,7 @@ fn exclude(fault: &str, groups: &Groups, generator: &mut FaultGenerator) -> Resu
     if fault.contains(':') {
         generator.limits.spared.extend(spared_nodes(&[fault.parse()?], groups)?);
     } else {
-        let excluded = FaultKind::named(fault).map_err(|error| error + "; spaces separate the kinds")?;
+        let excluded = FaultKind::named(fault).map_err(|error| error + "; separate kinds with spaces")?;
         generator.kinds.retain(|kind| *kind != excluded);
     }
     Ok(())

@@ -132,16 +132,16 @@ fn sentence(rule: &FaultRule, step: &NodeStep<'_>, previous: &StepName, next: &S
         _ if loses_power => "lost power",
         Fault::Pause(_) => "was paused",
         Fault::Partition(_) => "was cut off",
-        Fault::Drop(_) => "began to lose messages",
-        Fault::Delay(..) => "began to send late",
+        Fault::Drop(_) => "started losing messages",
+        Fault::Delay(..) => "started sending late",
         _ => "crashed",
     };
     let moment = match (previous.text.is_empty(), next.text.is_empty()) {
         (false, false) => format!("between {previous} and {next}"),
         (false, true) => format!("right after {previous}"),
         (true, false) => format!("at {next}"),
-        (true, true) => "while it waited".to_owned(),
+        (true, true) => "while waiting".to_owned(),
     };
-    let data = if loses_power && step.has_unsynced_data { ", with data that were not synced" } else { "" };
+    let data = if loses_power && step.has_unsynced_data { ", with unsynced data" } else { "" };
     format!("at {:.3} s, instance {} {happened} {moment}{data}", step.at.as_secs_f64(), step.node)
 }

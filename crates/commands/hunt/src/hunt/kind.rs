@@ -83,7 +83,7 @@ impl FaultKind {
 
     /// Parses a word of `--kinds`.
     pub fn named(name: &str) -> Result<FaultKind, String> {
-        FaultKind::from_str(name.trim(), true).map_err(|_| format!("no kind of fault is called `{name}`"))
+        FaultKind::from_str(name.trim(), true).map_err(|_| format!("unknown fault kind `{name}`"))
     }
 }
 

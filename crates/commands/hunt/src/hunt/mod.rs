@@ -122,7 +122,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     sim::options::network(&spec)?;
     if let (Some(path), Some(_)) = (&spec.churn, sim::options::scenario(&spec)?.faults()) {
         return Err(Failure::Usage(format!(
-            "{}: give a hunt its faults with --faults, not with --churn",
+            "{}: the --churn script of a hunt can't contain faults; pass them with --faults",
             path.display()
         )));
     }
@@ -150,7 +150,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let has_twins = script.twin_count() > 0;
     let has_fixed_size = spec.churn.is_some() || !spec.groups.is_empty() || has_twins;
     if args.twins.is_some_and(|count| count > 0 && count + 1 == spec.instances) {
-        note("checks see only the one node without a twin, so they cannot compare nodes");
+        note("only one node has no twin, so checks can't compare nodes");
     }
     let takes_churn = spec.churn.is_none() && !has_twins;
     if !takes_churn && kinds.iter().any(|kind| kind.is_churn()) {
@@ -230,7 +230,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let permanent = permanent.map_err(|error| Failure::Usage(format!("--permanent: {error}")))?;
     if args.permanent && deadlines.longest_wait.is_none() {
         note(
-            "--permanent demands no progress, because the program calls neither check.eventually nor check.converges",
+            "--permanent can't check for progress, because the program calls neither check.eventually nor check.converges",
         );
     }
     let bar = if args.world.results.no_progress || args.json { None } else { progress::bar() };
@@ -345,7 +345,7 @@ fn plan_blackouts(
 pub(crate) fn warn_of_single_node(spec: &RunSpec) {
     if spec.instances == 1 {
         print_status(
-            "warning: the runs have only one node, so nothing between nodes is tested; set their number with -n",
+            "warning: the runs have only one node, so no communication is tested; use -n to add more",
         );
     }
 }
@@ -384,7 +384,7 @@ fn latest_fault(run_time: Duration, fault_phase: Duration, longest_wait: Option<
     if latest < fault_phase / 2 {
         let (limit, needed) = (duration_text(run_time), duration_text(2 * (wait + QUIET_MARGIN)));
         print_status(&format!(
-            "warning: a condition has {} to become true, and runs are {limit} long, so most faults come too late \
+            "warning: a condition has {} to become true, but runs last only {limit}, so most faults come too late \
             to test it; try --for {needed}",
             duration_text(wait)
         ));
@@ -404,7 +404,10 @@ fn script(args: &HuntArgs) -> Result<Option<Script>, Failure> {
         ..ScenarioSource::default()
     })?;
     if loaded.churn.is_some() {
-        let message = format!("{}: the file of --churn decides which nodes join and leave", path.display());
+        let message = format!(
+            "{}: the --faults script of a hunt can't contain churn; pass it with --churn",
+            path.display()
+        );
         return Err(Failure::Usage(message));
     }
     let RunSpec { instances: nodes, groups, .. } = RunSpec::simulated(&args.simulation())?;
@@ -412,7 +415,7 @@ fn script(args: &HuntArgs) -> Result<Option<Script>, Failure> {
     let twins = loaded.twins(nodes)?.len() as u32;
     if twins > 0 && (args.twins.is_some() || args.world.scenario.churn.churn.is_some()) {
         return Err(Failure::Usage(format!(
-            "{}: a script with twins excludes --twins and --churn",
+            "{}: a script with twins can't be combined with --twins or --churn",
             path.display()
         )));
     }

@@ -41,12 +41,10 @@ impl PermanentFaults {
         let mut kinds = vec![FaultKind::Crash, FaultKind::Partition, FaultKind::Drop];
         kinds.retain(|kind| generator.kinds.contains(kind));
         if kinds.is_empty() {
-            return Err("only crash, partition and drop can last, and this hunt has none of these kinds");
+            return Err("requires crash, partition or drop faults, but this hunt has none of them");
         }
         if candidates.is_empty() {
-            return Err(
-                "a majority of each group stays, so it needs three instances of one group, and one that is not spared",
-            );
+            return Err("requires at least three instances in one group, including one that isn't spared");
         }
         Ok(PermanentFaults { candidates, kinds, clients })
     }

@@ -134,7 +134,7 @@ impl RunnerPool {
             None => None,
         };
         if self.runs.is_empty() {
-            return Err(Failure::Testbed("all machines of the hunt are lost".to_owned()));
+            return Err(Failure::Testbed("lost contact with all of the hunt's machines".to_owned()));
         }
         self.assign_waiting();
         Ok(finished)
@@ -143,7 +143,7 @@ impl RunnerPool {
     fn finish(&mut self, runner: usize, event: ChildEvent) -> Result<FinishedRun, Failure> {
         let outcome = match event {
             ChildEvent::Line(line) => serde_json::from_str(&line).map_err(io::Error::from),
-            ChildEvent::Exited(status) => Err(io::Error::other(format!("its process has ended ({status})"))),
+            ChildEvent::Exited(status) => Err(io::Error::other(format!("its process exited ({status})"))),
         };
         let outcome: RunOutcome = outcome.map_err(Failure::system("execute a run"))?;
         let RequestedRun { id, mut case, .. } =

@@ -138,7 +138,8 @@ impl<'a> HuntReport<'a> {
         }
         let SearchStats { checks, permanent, permanent_progress, awaits_progress, .. } = &self.stats;
         let is_unproven = *awaits_progress && *permanent > 0 && *permanent_progress == 0;
-        let unproven = "this is no pass, because no run with permanent faults lasted until a deadline; try a longer --for";
+        let unproven =
+            "the hunt is inconclusive: no run with permanent faults reached a deadline; try a longer --for";
         unchecked::reason(checks).or(is_unproven.then(|| unproven.to_owned()))
     }
 
@@ -271,7 +272,7 @@ impl<'a> HuntReport<'a> {
         let runs = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
         let done = format!("{runs}, {seconds:.0} s of virtual time, {} states{verdicts}", states.len());
         for name in unreached {
-            print_status(&format!("violated by all runs together: {name}: no instance reached it"));
+            print_status(&format!("violated: {name}: never reached in any run"));
         }
         let Some(violation) = &self.violation else {
             let none = if unreached.is_empty() { ": no violation" } else { "" };
@@ -280,19 +281,19 @@ impl<'a> HuntReport<'a> {
             print_status(&format!("covered: {}", coverage_page::summary(&self.stats)));
             if self.stats.excused > 0 {
                 print_status(&format!(
-                    "not counted: faults excuse a missed deadline in {} of the runs; to demand recovery, call check.eventually again",
+                    "not counted: {} of the runs missed a deadline during a fault; call check.eventually repeatedly to require recovery",
                     self.stats.excused
                 ));
             }
             if self.stats.unagreed > 0 {
                 print_status(&format!(
-                    "not counted: {} of the runs end before the nodes have to agree; raise --for, or end the updates earlier",
+                    "not counted: {} of the runs ended before the nodes had to agree; increase --for, or stop the updates earlier",
                     self.stats.unagreed
                 ));
             }
             if self.stats.deserted > 0 {
                 print_status(&format!(
-                    "warning: faults make an instance exit in {} of the runs, and convergence checks ignore it from then on",
+                    "warning: an instance exited after a fault in {} of the runs, and convergence checks ignored it from then on",
                     self.stats.deserted
                 ));
             }
@@ -301,7 +302,7 @@ impl<'a> HuntReport<'a> {
             }
             if let Some(error) = &self.stats.first_error {
                 print_status(&format!(
-                    "not counted: an instance or a thread fails in {} of the runs (--failures), first with: {error}",
+                    "not counted: an instance or thread failed in {} of the runs (--failures); first error: {error}",
                     self.stats.failed
                 ));
             }
@@ -346,7 +347,7 @@ impl<'a> HuntReport<'a> {
         ));
         print_status(&format!("before shrinking: {}", self.results.folder().join(ORIGINAL_SCRIPT).display()));
         if violation.original_message != *message && !violation.original_message.contains('\n') {
-            print_status(&format!("in that run, the reason was: {}", violation.original_message));
+            print_status(&format!("original violation: {}", violation.original_message));
         }
         print_status(&format!("watch it: {}", self.results.folder().join(PAGE).display()));
         if violation.explanation.is_some() {
@@ -354,18 +355,18 @@ impl<'a> HuntReport<'a> {
         }
         if !violation.confirmed && !violation.unconfirmed {
             print_status(
-                "it could not be reproduced: the run depends on something outside the simulation (splay sim --verify)",
+                "warning: the violation could not be reproduced, because the run depends on something outside the simulation; try `splay sim --verify`",
             );
         }
         if violation.confirmed {
-            print_status(&format!(
-                "recording, with the program: {}",
-                self.results.folder().join(RECORDING).display()
-            ));
+            print_status(&format!("recording: {}", self.results.folder().join(RECORDING).display()));
         }
         print_status(&format!("to see it again: {}", shell_line(&violation.command_line)));
         if !violation.faults.is_empty() {
-            print_status(&format!("injected faults, {}:", self.results.folder().join(SCRIPT).display()));
+            print_status(&format!(
+                "injected faults (saved in {}):",
+                self.results.folder().join(SCRIPT).display()
+            ));
         }
     }
 }

@@ -35,7 +35,7 @@ pub fn is_judged(first: &RunOutcome, after: Duration, limit: Duration) -> bool {
         VerdictState::Absent => return false,
         _ if after >= limit => format!("the faults last until {at}; try a longer --for"),
         VerdictState::Awaited(_) if is_complete && first.now <= after => {
-            format!("the application ends before faults do, at {at}; try a shorter --for")
+            format!("the application finishes before the faults end at {at}; try a shorter --for")
         }
         _ => return true,
     };
