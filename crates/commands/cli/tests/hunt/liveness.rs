@@ -57,7 +57,7 @@ fn an_excused_disagreement_is_not_checked_until_the_nodes_agree() {
     // The nodes have agreed at 15 s. Then a restart gives them more time than the run has.
     says("sim app.lua -n3 --for=30s --faults=restart", 0, "not checked: `all have all`");
     says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 5, "2 of the runs ended before");
-    says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 5, "never end, beyond those of --faults");
+    says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 5, "except as scripted in --faults");
     assert!(!splay("sim app.lua -n3 --for=40s --faults=restart", 0).err.contains("not checked"));
 }
 

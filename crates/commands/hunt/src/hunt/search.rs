@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use splay_common::failure::Failure;
-use splay_model::script::Script;
+use splay_model::script::{FaultRule, Script};
 use splay_report::checks::{Check, CheckKind, CheckState, Checks, Gap};
 use splay_reporters::check_results::VerdictState;
 use splay_simulator::dissect::points::PointKind;
@@ -74,7 +74,7 @@ pub struct SearchStats {
     pub sizes: BTreeSet<u32>,
     /// For each kind of fault, the number of runs in which it began.
     pub faults: BTreeMap<String, u64>,
-    /// The kinds of the generated rules that began in some run.
+    /// The kinds of the rules that began in some run.
     pub tried: BTreeSet<FaultKind>,
     /// Runs that reached new states.
     pub productive: Vec<TestCase>,
@@ -209,11 +209,17 @@ impl SearchStats {
         }
     }
 
-    /// Adds the kinds of the generated rules that began in a run. `own` is the script of `--faults`.
+    /// Adds the kinds of the rules that began in a run. `own` is the script of `--faults`.
     fn add_kinds(&mut self, case: &TestCase, outcome: &RunOutcome, own: Option<&Script>) {
         let begun = case.script.faults.iter().filter(|rule| rule.when.start() <= outcome.now);
-        let generated = begun.filter(|rule| own.is_none_or(|own| !own.faults.contains(rule)));
-        let kinds: BTreeSet<FaultKind> = generated.filter_map(|rule| FaultKind::of(&rule.fault)).collect();
+        let kind_of = |rule: &FaultRule| match FaultKind::of(&rule.fault) {
+            // A scripted restart of several nodes needn't include all of them.
+            Some(FaultKind::Blackout) if own.is_some_and(|own| own.faults.contains(rule)) => {
+                Some(FaultKind::Restart)
+            }
+            kind => kind,
+        };
+        let kinds: BTreeSet<FaultKind> = begun.filter_map(kind_of).collect();
         if kinds.contains(&FaultKind::Blackout) {
             *self.faults.entry(FaultKind::Blackout.name()).or_default() += 1;
         }
