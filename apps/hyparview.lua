@@ -38,6 +38,8 @@ function M.new(settings)
   local active = partial_view.new(p.active)
   local passive = partial_view.new(p.passive)
   self.least_neighbours = 1 -- with fewer, its requests are urgent
+  self.longest_pause = 0 -- in rounds, between attempts to fill its view
+  local pause, paused = 0, 0 -- the current such pause, and how much of it has passed
   local vacancy = {} -- an event: a neighbour has failed
   if not p.tcp then self:assume_no_nat() end
   local monitor = self:monitor {
@@ -73,6 +75,7 @@ function M.new(settings)
   local function remove_active(node)
     links.close(node)
     if not active:remove(node) then return false end
+    pause = 0
     p.down(node)
     return true
   end
@@ -142,7 +145,7 @@ function M.new(settings)
   -- Fills the active view out of the passive one.
   local function repair()
     if repairing then return end
-    repairing = true
+    repairing, pause, paused = true, math.min(2 * pause + 1, self.longest_pause), 0
     for _, node in ipairs(misc.shuffle(passive:nodes())) do
       if #active >= p.active or self.is_stopped then break end
       send(node, "neighbour", #active < self.least_neighbours)
@@ -198,7 +201,8 @@ function M.new(settings)
     monitor.check(active:nodes())
     test_neighbours()
     shuffle()
-    repair()
+    paused = paused + 1
+    if paused > pause or #active < self.least_neighbours then repair() end
   end
 
   function self:sample(k) return active:nodes(k) end

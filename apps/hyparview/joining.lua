@@ -51,6 +51,7 @@ function M.begin(self, steps)
     self:warn "too few public nodes to connect those behind NAT; raise `hyparview.active`"
   elseif rank > public then
     self.least_neighbours = 2 -- with one, nodes behind NAT can fill a view and form an island
+    self.longest_pause = 32 -- the public nodes may never have room to fill its view
   end
   -- The time by which the members that were there from the start should have joined.
   self.joins_until = (job.started or 0) + 2 * M.join_time(count) + p.timeout

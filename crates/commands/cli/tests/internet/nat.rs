@@ -132,3 +132,22 @@ fn too_few_public_nodes_are_reported() {
         }
     }
 }
+
+#[test]
+fn a_view_that_cannot_be_filled_causes_few_requests() {
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+        require("hyparview").start()
+        local function refusals() return require("splay.messages").counts()["hyparview.refuse"].received end
+        events.run(function()
+          events.sleep(60)
+          local before = refusals()
+          events.sleep(60)
+          print(refusals() - before)
+        end)"#,
+    );
+    let outcome = simulate(&workspace, "--seed 1 --for 121s --groups", &["public=8,home=12:nat"]).ended(0);
+    let refusals: u32 = outcome.lines().iter().map(|line| line.parse::<u32>().unwrap()).sum();
+    // Each hidden node asks the public ones about twice a minute, instead of every second.
+    assert!((1..=12 * 8 * 3).contains(&refusals), "{refusals}");
+}
