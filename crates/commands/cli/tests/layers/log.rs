@@ -262,3 +262,25 @@ fn concurrent_sessions_follow_a_new_leader() {
         assert!(!outcome.err.contains("no answer"), "{outcome:?}");
     }
 }
+
+#[test]
+fn pbft_answers_a_backlog_of_statuses_only_once() {
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+        local log = require("pbft").start { reliable = true, apply = function() return 1 end }
+        events.run(function()
+          while job.position == 5 do log:submit(1, 5) events.sleep(1) end
+          local before = 0
+          while events.sleep(1) do
+            local sent = require("splay.messages").counts()["pbft.new_view"].sent
+            print(sent - before)
+            before = sent
+          end
+        end)"#,
+    );
+    workspace.write("f", "from 5s to 40s partition {2} from rest");
+    let outcome = sim(&workspace, "-n5 --for=80s --seed=1 --faults=f").ended(0);
+    // About 50 statuses arrive together, and a replica answers at most eight per second.
+    let burst = outcome.lines().iter().map(|line| line.parse::<u32>().unwrap()).max().unwrap();
+    assert!((1..=8).contains(&burst), "{burst}");
+}
