@@ -63,6 +63,15 @@ mod long {
 
     #[test]
     #[ignore = "long tier"]
+    fn the_cache_of_exposed_states_keeps_its_strings_alive() {
+        if is_installed("valgrind") {
+            under("memcheck", include_str!("evidence/collected_state.lua"), "sim app.lua -n1").ended(0);
+            under("memcheck", include_str!("evidence/states.lua"), "sim app.lua -n1 --for=3s").ended(0);
+        }
+    }
+
+    #[test]
+    #[ignore = "long tier"]
     fn memcheck_finds_a_use_of_a_collected_string() {
         if is_installed("valgrind") {
             under("memcheck", USE_AFTER_FREE, "sim app.lua -n1").ended(0);

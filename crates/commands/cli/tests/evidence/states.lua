@@ -22,6 +22,7 @@ local changes = {
   function(t) t[#t] = nil end,
   function(t) t[math.random(-5, 99)] = value() end,
   function(t) t["k" .. math.random(99)] = value() end,
+  function(t) t[("\0"):rep(math.random(0, 9)) .. ("x"):rep(math.random(0, 2))] = value() end,
   function(t) t["k" .. math.random(99)], t[math.random(99)] = nil, nil end,
 }
 
@@ -36,7 +37,7 @@ events.run(function()
       collectgarbage()
       chosen[1] = "v" .. math.random(1000, 9999)
     end
-    for _ = 1, math.random(0, 8) do changes[math.random(which == 1 and 3 or 6)](chosen) end
+    for _ = 1, math.random(0, 8) do changes[math.random(which == 1 and 3 or 7)](chosen) end
     events.sleep(0.01)
   end
 end)

@@ -49,7 +49,7 @@ impl TableCache {
             *cached = CachedTable::default();
             return false;
         }
-        let number = |key: Option<&Slot>| key.and_then(|key| key.number());
+        let number = |key: Option<&Key>| key.and_then(|key| key.slot.number());
         let is_list = cached.keys.is_empty()
             || (number(cached.keys.first()), number(cached.keys.last()))
                 == (Some(1.0), Some(cached.keys.len() as f64));
@@ -60,15 +60,16 @@ impl TableCache {
     }
 }
 
-/// All of its slots are alive; see [`TableCache::write`].
+/// Its entries are alive; see [`TableCache::write`]. The key in a free slot may be dead, and is never followed.
 #[derive(Default)]
 struct CachedTable {
     array_part: Vec<Slot>,
     hash_part: Vec<Entry>,
     /// In the order of the encoding.
-    keys: Vec<Slot>,
-    /// The body of the table as a dictionary, and as a list.
+    keys: Vec<Key>,
+    /// The body of the table as a dictionary.
     entries: Pieces,
+    /// The values of the numeric keys, which are the whole body of a list.
     values: Pieces,
 }
 
@@ -80,33 +81,44 @@ impl CachedTable {
             *self = CachedTable::default();
             (removed, added) = self.take_changes(table)?;
         }
-        for key in removed {
-            let index = self.keys.binary_search_by(|other| order(*other, key)).expect("it was added earlier");
+        // A collision moves an entry to another slot, which changes nothing.
+        removed.retain(|old| {
+            added.iter().position(|new| new == old).map(|index| added.swap_remove(index)).is_none()
+        });
+        for (key, _) in removed {
+            let key = Key::of(key);
+            let index = self.keys.binary_search_by(|other| other.order(key)).expect("it was added earlier");
             self.keys.remove(index);
             self.entries.remove(index);
-            self.values.remove(index);
+            if key.slot.number().is_some() {
+                self.values.remove(index);
+            }
         }
-        added.sort_by(|a, b| order(a.0, b.0));
+        let mut added: Vec<(Key, Slot)> =
+            added.into_iter().map(|(key, value)| (Key::of(key), value)).collect();
+        added.sort_unstable_by(|a, b| a.0.order(b.0));
         let (mut bytes, is_new) = (Vec::new(), self.keys.is_empty());
         for (key, value) in added {
             let index = if is_new {
                 self.keys.len()
             } else {
-                self.keys.partition_point(|other| order(*other, key).is_lt())
+                self.keys.partition_point(|other| other.order(key).is_lt())
             };
             bytes.clear();
-            write_scalar(&mut bytes, key, new_strings);
+            write_scalar(&mut bytes, key.slot, new_strings);
             let key_length = bytes.len();
             write_scalar(&mut bytes, value, new_strings);
             self.keys.insert(index, key);
             self.entries.insert(index, &bytes);
-            self.values.insert(index, &bytes[key_length..]);
+            if key.slot.number().is_some() {
+                self.values.insert(index, &bytes[key_length..]);
+            }
         }
         Some(())
     }
 
-    /// Copies the slots that have changed, and returns their former keys and their new entries.
-    fn take_changes(&mut self, table: &Table) -> Option<(Vec<Slot>, Vec<Entry>)> {
+    /// Copies the slots that have changed, and returns their former and their new entries.
+    fn take_changes(&mut self, table: &Table) -> Option<(Vec<Entry>, Vec<Entry>)> {
         // SAFETY: the table is alive.
         let (array, nodes) = unsafe { (table.array_part(), table.nodes()) };
         if (array.len(), nodes.len()) != (self.array_part.len(), self.hash_part.len()) {
@@ -117,7 +129,7 @@ impl CachedTable {
         let (mut removed, mut added) = (Vec::new(), Vec::new());
         let mut note = |old: Entry, new: Entry| {
             if !old.1.is_nil() {
-                removed.push(old.0);
+                removed.push(old);
             }
             if !new.1.is_nil() {
                 added.push(Some(new).filter(can_cache)?);
@@ -151,11 +163,29 @@ fn can_cache(&(key, value): &Entry) -> bool {
         && (text(value).is_some() || value.number().is_some() || value.boolean().is_some())
 }
 
-/// Numbers come before strings.
-fn order(a: Slot, b: Slot) -> Ordering {
-    match (a.number(), b.number()) {
-        (Some(a), Some(b)) => a.partial_cmp(&b).expect("NaN is never a key"),
-        _ => text(a).cmp(&text(b)),
+#[derive(Clone, Copy)]
+struct Key {
+    slot: Slot,
+    /// The first bytes of a string, which settle most comparisons without a cache miss. Zero for a number.
+    prefix: u64,
+}
+
+impl Key {
+    fn of(slot: Slot) -> Key {
+        let mut prefix = [0; 8];
+        for (place, byte) in prefix.iter_mut().zip(text(slot).unwrap_or_default()) {
+            *place = *byte;
+        }
+        Key { slot, prefix: u64::from_be_bytes(prefix) }
+    }
+
+    /// Numbers come before strings.
+    #[inline]
+    fn order(self, other: Key) -> Ordering {
+        self.prefix.cmp(&other.prefix).then_with(|| match (self.slot.number(), other.slot.number()) {
+            (Some(a), Some(b)) => a.partial_cmp(&b).expect("NaN is never a key"),
+            _ => text(self.slot).cmp(&text(other.slot)),
+        })
     }
 }
 

@@ -37,6 +37,12 @@ native! {
     /// `encode(state) -> error`: encodes a state for [`take_encoded`]. As a Lua string, it would be garbage after each step.
     fn encode(cx, stack) {
         let encoder = cx.extension::<StateEncoder>();
+        // A new table can start a collection, whose finalizers and weak tables can remove strings from the state. So nothing may be
+        // created between encoding the strings and anchoring them.
+        if encoder.anchors.get() == 0 {
+            stack.new_table(0, 0);
+            encoder.anchors.set(stack.store());
+        }
         let ((mut cache, mut anchored), mut encoded) = (encoder.cache.take(), Vec::new());
         // SAFETY: the cache is only put back once its strings are anchored.
         if let Err(error) = unsafe { benc::encode_again(stack, 1, &mut cache, &mut encoded) } {
@@ -44,15 +50,11 @@ native! {
             return Ok(Return::Values(1));
         }
         if !cache.new_strings.is_empty() {
-            if encoder.anchors.get() == 0 {
-                stack.new_table(0, 0);
-                encoder.anchors.set(stack.store());
-            }
             stack.stored(encoder.anchors.get());
             let anchors = stack.top();
             for string in cache.new_strings.drain(..) {
                 anchored += 1;
-                // SAFETY: the string is part of the state, which is on the stack.
+                // SAFETY: the encoder has just seen the string, and growing a table never runs the collector.
                 unsafe { stack.push_slot(string) };
                 stack.raw_set_index(anchors, anchored as i32);
             }
