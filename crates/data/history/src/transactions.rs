@@ -200,7 +200,7 @@ impl<'a> Transactions<'a> {
                         places.len() - 1
                     }) + 1
                 });
-                reason.push_str(&format!(", because {} had ended when {} began", numbers[0], numbers[1]));
+                reason.push_str(&format!(", because T{} had ended when T{} began", numbers[0], numbers[1]));
             }
             reasons.push(reason);
         }
@@ -215,7 +215,7 @@ impl<'a> Transactions<'a> {
 
     /// The write of a value that a transaction has read.
     fn write(&self, reader: usize, key: Key<'a>, value: &'a [u8]) -> Result<Write, Contradiction<'a>> {
-        let what = format!("it read {} of {}", show(value), show(key));
+        let what = format!("T1 read {} of {}", show(value), show(key));
         if let Some(write) = self.writes.get(&(key, value)) {
             return Ok(*write);
         }
@@ -243,8 +243,8 @@ impl<'a> Transactions<'a> {
         if write.is_last || write.place == reader {
             return Ok(());
         }
-        let what = format!("it read {} of {}", show(value), show(key));
-        let reason = format!("{what}, which the other had replaced before it ended");
+        let what = format!("T1 read {} of {}", show(value), show(key));
+        let reason = format!("{what}, which T2 had replaced before it ended");
         Err(self.contradiction("G1b, an intermediate read", &[reader, write.place], reason))
     }
 }

@@ -60,11 +60,11 @@ fn lists_tell_the_order_of_appends() {
     // Write skew: each misses what the other has written.
     assert_eq!(
         reasons(&["read x, append y 1 | read y, append x 1", "read x 1, read y 1"]),
-        "G2, an anti-dependency cycle: 1 did not see what 2 wrote to x; 2 did not see what 1 wrote to y"
+        "G2, an anti-dependency cycle: T1 did not see what T2 wrote to x; T2 did not see what T1 wrote to y"
     );
     assert_eq!(
         reasons(&["append x 1, append y 1 | read x 1, read y"]),
-        "G-single, a read skew: 2 read what 1 had written to x; 2 did not see what 1 wrote to y"
+        "G-single, a read skew: T2 read what T1 had written to x; T2 did not see what T1 wrote to y"
     );
     assert_eq!(
         reasons(&["append x 1 | append x 2", "read x 1 2", "read x 2 1"]),
@@ -72,11 +72,11 @@ fn lists_tell_the_order_of_appends() {
     );
     assert_eq!(
         reasons(&["append x 1", "read x 7"]),
-        "a value from nowhere: it read 7 of x, which no transaction has written, or one that failed"
+        "a value from nowhere: T1 read 7 of x, which no transaction has written, or one that failed"
     );
     assert_eq!(
         reasons(&["append x 1 !", "read x 1"]),
-        "G1a, an aborted read: it read 1 of x, which only a transaction that failed has written"
+        "G1a, an aborted read: T1 read 1 of x, which only a transaction that failed has written"
     );
     assert!(reasons(&["append x 1, append x 2 | read x 1"]).contains("replaced before it ended"));
     assert!(reasons(&["append x 1, read x"]).contains("without what it had appended itself"));
@@ -86,7 +86,7 @@ fn lists_tell_the_order_of_appends() {
     );
     assert!(reasons(&["read x 1, append x 1"]).contains("it read 1 of x before it appended it"));
     assert!(
-        reasons(&["append x 1, append x 2", "read x 2 1"]).contains("another order than 2 appended them")
+        reasons(&["append x 1, append x 2", "read x 2 1"]).contains("another order than T2 appended them")
     );
 }
 
@@ -106,13 +106,13 @@ fn real_time_counts() {
     // The write had ended before the read began.
     assert_eq!(
         reasons(Model::Append, &["append x 1", "read x"]),
-        "G-single in real time: a stale read: 1 had ended when 2 began; 2 did not see what 1 wrote to x"
+        "G-single in real time: a stale read: T1 had ended when T2 began; T2 did not see what T1 wrote to x"
     );
     assert_eq!(reasons(Model::Append, &["append x 1 | read x"]), "");
     assert_eq!(
         reasons(Model::Registers, &["write x 1", "write x 2", "read x 1"]),
-        "G-single in real time: a stale read: 1 had ended when 2 began; \
-         2 did not see what 1 wrote to x, because 3 had ended when 1 began"
+        "G-single in real time: a stale read: T1 had ended when T2 began; \
+         T2 did not see what T1 wrote to x, because T3 had ended when T1 began"
     );
 }
 
@@ -122,9 +122,9 @@ fn registers_have_one_value() {
     assert_eq!(reasons(&["write x 1", "read x 1, write x 2", "read x 2"]), "");
     assert_eq!(
         reasons(&["write x 1", "read x 1, write x 2 | read x 1, write x 3"]),
-        "a lost update: 2 and 3 both replaced the value of x that 1 had written"
+        "a lost update: T2 and T3 both replaced the value of x that T1 had written"
     );
-    assert!(reasons(&["write x 1, write y 1 | read x 1, read y"]).contains("did not see what 1 wrote to y"));
+    assert!(reasons(&["write x 1, write y 1 | read x 1, read y"]).contains("did not see what T1 wrote to y"));
     assert!(reasons(&["write x 1", "read x 1, read x"]).contains("twice with different results"));
     assert!(reasons(&["write x 1, write x 2 | read x 1"]).starts_with("G1b"));
     assert!(reasons(&["read x 1, write x 1"]).contains("it read 1 of x before it wrote it"));

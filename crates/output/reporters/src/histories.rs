@@ -215,23 +215,24 @@ fn describe_history(
     } else {
         format!("the {}{part} is not linearizable ({total} operations)", model.name())
     };
-    let mut list = |title: &str, operations: &[Operation]| {
+    let mut list = |title: &str, operations: &[Operation], has_labels: bool| {
         if !operations.is_empty() {
             explanation.push_str(title);
-            operations.iter().for_each(|operation| {
-                explanation.push_str(&format!("\n    {}", format_operation(operation, times)))
-            });
+            for (operation, number) in operations.iter().zip(1..) {
+                let label = if has_labels { format!("T{number}: ") } else { String::new() };
+                explanation.push_str(&format!("\n    {label}{}", format_operation(operation, times)));
+            }
         }
     };
     if why.contradiction.len() <= MAX_OPERATIONS {
-        list("\n  no order explains these:", &why.contradiction);
+        list("\n  no order explains these:", &why.contradiction, is_transactional);
         let because = why.reasons.iter().map(|reason| format!("\n  because {reason}"));
         explanation.extend(because);
         return explanation;
     }
     let last = &why.explained[why.explained.len().saturating_sub(MAX_OPERATIONS)..];
-    list("\n  the last that can be explained:", last);
-    list("\n  none of these fits:", &why.unexplained[..why.unexplained.len().min(MAX_OPERATIONS)]);
+    list("\n  the last that can be explained:", last, false);
+    list("\n  none of these fits:", &why.unexplained[..why.unexplained.len().min(MAX_OPERATIONS)], false);
     explanation
 }
 

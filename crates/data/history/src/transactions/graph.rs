@@ -28,6 +28,7 @@ pub(super) enum Relation<'a> {
 
 impl Relation<'_> {
     pub(super) fn tell(&self, before: usize, after: usize) -> String {
+        let (before, after) = (format!("T{before}"), format!("T{after}"));
         match self {
             Relation::Follows(key) | Relation::Precedes(key) => {
                 format!("{after} wrote a later value of {} than {before}", show(key))

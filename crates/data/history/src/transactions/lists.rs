@@ -100,7 +100,7 @@ fn relate_list<'a>(
     let writes: Vec<Write> = order.iter().map(write).collect::<Result<_, _>>()?;
     for pair in writes.windows(2) {
         if pair[0].place == pair[1].place && pair[0].index + 1 != pair[1].index {
-            let reason = format!("1 saw the values of {} in another order than 2 appended them", show(key));
+            let reason = format!("T1 saw the values of {} in another order than T2 appended them", show(key));
             let places = [*longest_reader, pair[0].place];
             return Err(transactions.contradiction("incompatible orders", &places, reason));
         }

@@ -82,9 +82,10 @@ pub(super) fn relate<'a>(
             let places: Vec<usize> = conflict.accesses().iter().map(|access| access.place).collect();
             let key = show(key);
             let (anomaly, reason) = match (&conflict, places.len()) {
-                (Conflict::LostUpdate(_), 3) => {
-                    ("a lost update", format!("2 and 3 both replaced the value of {key} that 1 had written"))
-                }
+                (Conflict::LostUpdate(_), 3) => (
+                    "a lost update",
+                    format!("T2 and T3 both replaced the value of {key} that T1 had written"),
+                ),
                 (Conflict::LostUpdate(_), _) => {
                     ("a lost update", format!("both read {key} without a value, and wrote one"))
                 }
