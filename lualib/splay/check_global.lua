@@ -214,13 +214,13 @@ end
 function M.is_outside_core() return exposers[1] ~= nil and not core.is_in_core() end
 
 -- Reports what a convergence check has found. A hunt can excuse a violation, so each is reported.
--- The last arguments are the path to the wrong value, and the nodes that have it.
+-- The last arguments are the path to the wrong value, the nodes that have it, and a set's element.
 ---@param name string
 ---@param within number?
 ---@param has_enough_nodes boolean a single node that agrees with itself proves nothing
 ---@param held any
 ---@param reason any
----@param ... string|integer
+---@param ... string|integer|table
 local function report(name, within, has_enough_nodes, held, reason, ...)
   if held and not has_enough_nodes then return core.is_vacuous(name, false) end
   if held then return core.exercised("converges", name) end
@@ -313,17 +313,17 @@ function M.track(name, within, sort, field)
         is_replicated = is_replicated or node.position ~= first_replica
       end
     end
-    local held, reason, path, node = condition(ledger, nodes, false)
-    if not held then return report(name, nil, true, false, reason, path, node) end
+    local held, reason, path, node, element = condition(ledger, nodes, false)
+    if not held then return report(name, nil, true, false, reason, path, node, element) end
     local allowed = core.allowed_time(name)
     if not allowed or not nodes[1] then return end
     local members = without_clients(name, (split(nodes, true)))
     report_coverage("converges", name, nodes, members, ledger.successes)
-    held, reason, path, node = condition(ledger, members, true)
+    held, reason, path, node, element = condition(ledger, members, true)
     -- Without an acknowledged update, there was nothing to lose.
     if held and ledger.successes == 0 then return core.is_vacuous(name, true) end
     -- One server is enough, but the last survivor of several replicas doesn't show that they agree.
-    report(name, allowed, #members >= (is_replicated and 2 or 1), held, reason, path, node)
+    report(name, allowed, #members >= (is_replicated and 2 or 1), held, reason, path, node, element)
   end, true, field)
 end
 

@@ -28,6 +28,7 @@ local M = {}
 ---@field elements table<string|number, splay.check.element>
 ---@field order (string|number)[] the elements, so that the same one is named on every machine
 ---@field phantom (string|number)? an element that a node had, although all its additions failed
+---@field complete table<integer, table> by node: its set, if that has passed since the last step
 ---@field least number the range of a counter
 ---@field most number
 local Ledger = {}
@@ -72,6 +73,7 @@ end
 function Ledger:add(step)
   if not step then return false end
   self.steps = self.steps + 1
+  if next(self.complete) then self.complete = {} end
   local begun = step
   if step.ends then
     begun, self.open[step.ends] = self.open[step.ends], nil
@@ -88,8 +90,11 @@ end
 ---@param is_due boolean
 ---@param position integer
 ---@return string? fault
+---@return any? element
 local function fault_of_set(ledger, value, is_due, position)
   if value ~= nil and type(value) ~= "table" then return "has " .. shown(value) .. ", not a set" end
+  -- The runtime passes the same table again for as long as a node's state doesn't change.
+  if value and ledger.complete[position] == value then return nil end
   local has = is_due and {}
   for key, entry in pairs(value or {}) do
     if type(entry) == "boolean" then
@@ -98,9 +103,9 @@ local function fault_of_set(ledger, value, is_due, position)
       entry = key
     end
     local element = entry and ledger.elements[entry]
-    if entry and not element then return "has " .. shown(entry) .. ", which nobody added" end
+    if entry and not element then return "has " .. shown(entry) .. ", which nobody added", entry end
     if element and element.additions == 0 then
-      return "has " .. shown(entry) .. ", although no addition of it took effect"
+      return "has " .. shown(entry) .. ", although no addition of it took effect", entry
     end
     if has and entry then has[entry] = true end
     if element then element.witness = element.witness or position end
@@ -109,9 +114,10 @@ local function fault_of_set(ledger, value, is_due, position)
   for _, entry in ipairs(ledger.order) do
     local element = ledger.elements[entry]
     if not has[entry] and element.removals == 0 and element.acknowledged > element.removed then
-      return "lacks " .. shown(entry) .. ", which was acknowledged"
+      return "lacks " .. shown(entry) .. ", which was acknowledged", entry
     end
   end
+  ledger.complete[position] = value
 end
 
 ---@param ledger splay.check.ledger
@@ -127,7 +133,7 @@ local function fault_of_counter(ledger, value, is_due)
 end
 
 -- Returns a condition and an empty ledger. If the condition fails, its reason is followed by the
--- path to the wrong value, and the node.
+-- path to the wrong value, the node, and a list with the wrong element of a set.
 ---@param sort "set"|"counter"
 ---@param field string?
 ---@return function condition
@@ -138,20 +144,20 @@ function M.condition(sort, field)
     local path = field and step_to(field) or ""
     for _, node in ipairs(nodes) do
       local value = part_of(node, field)
-      local fault = fault_of(ledger, value, is_due, node.position)
+      local fault, element = fault_of(ledger, value, is_due, node.position)
       if fault then
         if field and value == nil then fault = "doesn't expose `" .. field .. "`" end
-        return false, ("node %d %s"):format(node.position, fault), path, node.position
+        return false, ("node %d %s"):format(node.position, fault), path, node.position, { element }
       end
     end
     if not ledger.phantom then return true end
     local text = "node %d had %s, although no addition of it took effect"
     local witness = ledger.elements[ledger.phantom].witness
-    return false, text:format(witness, shown(ledger.phantom)), path, witness
+    return false, text:format(witness, shown(ledger.phantom)), path, witness, { ledger.phantom }
   end
   return condition, setmetatable({
     sort = sort, steps = 0, successes = 0, open = {}, elements = {}, order = {}, least = 0,
-    most = 0,
+    most = 0, complete = {},
   }, Ledger)
 end
 

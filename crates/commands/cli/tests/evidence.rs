@@ -87,8 +87,7 @@ fn the_evidence_of_a_correct_program_matches_its_own_log() {
 fn reads_that_never_answer_are_noticed() {
     for_each_kind(|kind, seed, nodes, _| {
         let expected = match kind {
-            // A local invariant knows nothing about operations, and really has held everywhere.
-            "always" => return,
+            "always" => "unanswered",
             "eventually" => "violated",
             "history" => "no_read",
             "set" | "counter" => "no_success",
@@ -103,9 +102,7 @@ fn nodes_that_never_join_are_noticed() {
     for_each_kind(|kind, seed, nodes, random| {
         let members = 2 + random.below((nodes - 3) / 2);
         let (check, outcome) = simulate(seed, nodes, "", &format!("kind={kind} members={members}"));
-        // It's normal for only a few nodes to be clients or to declare a local check, so that gets no warning.
-        let is_local = ["always", "eventually", "history"].contains(&kind);
-        assert_eq!(verdict(&check), if is_local { "held" } else { "few_nodes" });
+        assert_eq!(verdict(&check), "few_nodes");
         assert!(outcome.err.contains(&format!("on {members} of {nodes} ")), "{}", outcome.err);
     });
 }
@@ -148,9 +145,59 @@ fn a_goal_that_is_reached_once_never_holds_in_a_disabled_program() {
             ] {
                 let (check, _) = simulate(seed, nodes, faults, &format!("kind={kind} {part}"));
                 assert_eq!(check["state"] == "held", holds, "{check}");
+                let counted = if kind == "verdict" { "live_nodes" } else { "started_nodes" };
+                assert_eq!(check["evidence"][counted] == nodes, holds, "{check}");
             }
         }
     }
+}
+
+#[test]
+fn a_single_client_of_busy_nodes_gets_no_warning() {
+    for kind in ["always", "eventually", "history", "reachable", "verdict"] {
+        assert_eq!(verdict(&simulate(1, 5, "", &format!("kind={kind} declarer=2")).0), "held");
+    }
+}
+
+#[test]
+fn a_goal_that_a_few_nodes_reach_alone_gets_a_warning() {
+    for kind in ["reachable", "verdict"] {
+        assert_eq!(verdict(&simulate(1, 5, "", &format!("kind={kind} declarer=2 members=2")).0), "few_nodes");
+    }
+}
+
+#[test]
+fn each_transport_tells_unanswered_calls_from_slow_and_late_ones() {
+    for transport in ["rpc", "urpc", "rpcq"] {
+        for (start, delay, timeout, expected) in [
+            (1.0, 99, 60.0, "unanswered"),
+            (8.5, 99, 0.1, "unanswered"),
+            (1.0, 5, 60.0, "held"),
+            (8.5, 1, 60.0, "held"),
+        ] {
+            let workspace = Workspace::with(&format!(
+                "{HEAD} local rpc = require 'splay.{transport}'
+                check.always('it', function() return true end)
+                function get() events.sleep({delay}) end
+                events.run(function()
+                  rpc.server(job.me) events.sleep({start}) rpc.call(job.nodes[1], {{ 'get' }}, {timeout})
+                end)"
+            ));
+            splay(&workspace, "sim app.lua -n2 --for=9s").ended(0);
+            assert_eq!(verdict(&workspace.summary()["checks"][0]), expected, "{transport} {start} {delay}");
+        }
+    }
+}
+
+#[test]
+fn an_exploration_shows_the_evidence_of_its_fullest_run() {
+    let workspace = Workspace::with(&format!(
+        "{HEAD} local messages, h = require 'splay.messages', check.history('it', 'register')
+        function messages.on.put(from) h:invoke('write', from.position):ok() h:invoke('read'):ok(from.position) end
+        events.run(function() if job.position > 1 then messages.broadcast(job.nodes, 'put') end end)"
+    ));
+    let err = splay(&workspace, "explore app.lua -n2").ended(0).err;
+    assert!(err.contains("`it` (2 reads and 2 writes succeeded, on 2 of 2 nodes)"), "{err}");
 }
 
 #[test]

@@ -135,3 +135,22 @@ fn wrong_words_are_named() {
         assert!(outcome.err.contains("app/words.json:2: `messages`: invalid type: map"), "{outcome:?}");
     }
 }
+
+#[test]
+fn a_history_is_violated_when_its_conflicting_transactions_end() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+        local history = require('splay.check').history('store', 'registers')
+        events.run(function()
+          events.sleep(3 - job.position)
+          local step = job.position == 2 and { 'write', 'x', 7 } or { 'read', 'x' }
+          history:invoke('txn', step):ok(step)
+          events.sleep(20)
+        end)",
+    );
+    let err = Outcome::of(workspace.splay(&["sim", "app.lua", "-n2", "--page=page.html"])).ended(1).err;
+    for text in ["T1: [2] txn(", "T2: [1] txn(", "because T2 did not see what T1 wrote to x"] {
+        assert!(err.contains(text), "{err}");
+    }
+    assert!(workspace.read("page.html").contains(r#""violations":[{"at":2000000,"#));
+}

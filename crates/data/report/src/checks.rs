@@ -105,6 +105,7 @@ pub enum Gap {
     Excused,
     NoRead,
     SomeOperations,
+    Unanswered,
     FewNodes,
     StoppedEarly,
     NodeFailed,
@@ -132,6 +133,7 @@ impl Gap {
     fn state(self) -> CheckState {
         match self {
             Gap::SomeOperations
+            | Gap::Unanswered
             | Gap::FewNodes
             | Gap::StoppedEarly
             | Gap::NodeFailed
@@ -158,6 +160,7 @@ impl fmt::Display for Gap {
             Gap::Excused => "faults or churn never left it enough time",
             Gap::NoRead => "no read succeeded, and writes alone can't reveal a violation",
             Gap::SomeOperations => "one kind of operation never succeeded",
+            Gap::Unanswered => "a remote function never answered",
             Gap::FewNodes => {
                 "most of the live nodes expose no state; call check.expose at startup, or give clients their own group"
             }
@@ -233,8 +236,22 @@ impl Check {
         self.evidence.map_or(String::new(), |evidence| format!(" ({evidence})"))
     }
 
-    fn rank(&self) -> (CheckState, bool) {
-        (self.state, self.state == CheckState::Held && self.gap.is_none())
+    /// The verdict has no name in the program, so it's described instead.
+    fn label(&self) -> String {
+        match self.kind {
+            CheckKind::Verdict => "the program's own verdict".to_owned(),
+            _ => format!("`{}`", self.name),
+        }
+    }
+
+    /// When runs are combined, the highest rank counts. A gap in the run as a whole matters less than one in the check itself.
+    pub fn rank(&self) -> (CheckState, u8) {
+        let completeness = match (self.state, self.gap) {
+            (CheckState::Held, None) => 2,
+            (CheckState::Held, Some(Gap::Unanswered | Gap::FewNodes)) => 1,
+            _ => 0,
+        };
+        (self.state, completeness)
     }
 
     /// The warning about a check with a gap.
@@ -296,10 +313,8 @@ impl Checks {
         let mut parts = Vec::new();
         // Scripts count the lines with `violated:`, of which each violation has one.
         for (state, word) in [(CheckState::Violated, "violated checks"), (CheckState::Held, "checks held")] {
-            let mut names: Vec<String> = self
-                .in_state(state)
-                .map(|check| format!("`{}`{}", check.name, check.evidence_text()))
-                .collect();
+            let mut names: Vec<String> =
+                self.in_state(state).map(|check| check.label() + &check.evidence_text()).collect();
             if names.len() > MAX_NAMED {
                 let more = names.split_off(MAX_NAMED).len();
                 names.push(format!("and {more} more"));

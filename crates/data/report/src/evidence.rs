@@ -19,13 +19,16 @@ pub struct Evidence {
     pub updates: Option<u64>,
     /// The nodes that were compared, on which a local condition held, or whose operations succeeded.
     pub nodes: Option<u32>,
-    /// For a comparison, the nodes that were live at the time.
+    /// For a comparison or a verdict, the nodes that were live at the time.
     pub live_nodes: Option<u32>,
     /// Otherwise, all the nodes that ever started.
     pub started_nodes: Option<u32>,
     /// When evaluation ended, or when a history's last read succeeded.
     #[serde(rename = "until_seconds", serialize_with = "write_seconds", deserialize_with = "read_seconds")]
     pub until: Option<Duration>,
+    /// When a verdict was given.
+    #[serde(rename = "given_seconds", serialize_with = "write_seconds", deserialize_with = "read_seconds")]
+    pub given: Option<Duration>,
 }
 
 fn write_seconds<S: Serializer>(time: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
@@ -47,7 +50,12 @@ impl Evidence {
             reads: sum(self.reads, other.reads),
             writes: sum(self.writes, other.writes),
             updates: sum(self.updates, other.updates),
-            ..if (other.nodes, other.until) > (self.nodes, self.until) { other } else { self }
+            given: self.given.max(other.given),
+            ..if (other.nodes, other.until, other.live_nodes) > (self.nodes, self.until, self.live_nodes) {
+                other
+            } else {
+                self
+            }
         }
     }
 
@@ -65,6 +73,7 @@ fn counted(count: impl Into<u64>, noun: &str) -> String {
 impl fmt::Display for Evidence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (up_to, until) = if self.runs > 1 { ("up to ", "for up to") } else { ("", "until") };
+        let seconds = |time: Duration| (time.as_secs_f64() * 100.0).round() / 100.0;
         let mut parts = Vec::new();
         if let Some((reads, writes)) = self.reads.zip(self.writes) {
             parts.push(format!("{} and {} succeeded", counted(reads, "read"), counted(writes, "write")));
@@ -79,7 +88,14 @@ impl fmt::Display for Evidence {
             parts.push(format!("on {up_to}{nodes} of {}", counted(started, "node")));
         }
         if let Some(time) = self.until {
-            parts.push(format!("{until} {} s", (time.as_secs_f64() * 100.0).round() / 100.0));
+            parts.push(format!("{until} {} s", seconds(time)));
+        }
+        if let Some((time, live)) = self.given.zip(self.live_nodes) {
+            parts.push(format!(
+                "after {up_to}{} s, with {up_to}{}",
+                seconds(time),
+                counted(live, "live node")
+            ));
         }
         if self.runs > 1 {
             write!(f, "{} runs: ", self.runs)?;

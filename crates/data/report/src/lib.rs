@@ -14,6 +14,6 @@ pub mod status;
 pub use description::{Engine, RunDescription};
 pub use end_reason::EndReason;
 pub use report::{
-    CallStep, CheckReport, CoverageReport, Difference, INSTANCE_CONTINUES, InstanceNumber, MessageCounts,
-    NO_FAILURE, OutputStream, Report, ResourceUsage, Sample, SentTraffic, VERDICT, WorkerLoad,
+    CallProgress, CallStep, CheckReport, CoverageReport, Difference, INSTANCE_CONTINUES, InstanceNumber,
+    MessageCounts, NO_FAILURE, OutputStream, Report, ResourceUsage, Sample, SentTraffic, VERDICT, WorkerLoad,
 };

@@ -55,12 +55,23 @@ pub struct Difference {
     pub nodes: Vec<InstanceNumber>,
     /// The way from the exposed state to the value, such as `.dead[3]`; empty: the whole state.
     pub path: String,
+    /// The element that a set lacks or shouldn't have, in bencode.
+    pub element: Option<Vec<u8>>,
+}
+
+/// How far a remote call has got.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CallProgress {
+    Sent,
+    /// It has ended without an answer.
+    Failed,
+    Answered,
 }
 
 /// How much of a run a check gets to see.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CoverageReport {
-    /// A condition of `check.always` or `check.eventually` has held in this instance.
+    /// A condition of `check.always` or `check.eventually` has held in this instance, or it has met a `check.reachable`.
     HeldLocally { name: String, kind: CheckKind },
     /// A condition has held on the states of `nodes` of the `live` nodes. This is only reported when the numbers change.
     Compared {
@@ -77,6 +88,8 @@ pub enum CoverageReport {
     Suspended { name: String },
     /// An instance has declared that condition again.
     Resumed { name: String },
+    /// A call has got further than this worker's earlier calls to the same function.
+    Called { function: String, progress: CallProgress },
     /// `proof.judge` starts to shut the instances down, which ends all global conditions.
     ShuttingDown,
 }

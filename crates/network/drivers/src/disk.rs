@@ -10,6 +10,7 @@
 use crate::mirror;
 
 mod buffer;
+mod losses;
 mod names;
 mod own_folder;
 
@@ -22,6 +23,7 @@ use splay_model::seed::SplitMix64;
 
 pub use buffer::Buffering;
 use buffer::{BUFFER_BYTES, WriteBuffer};
+pub use losses::{FileLoss, LostChange};
 use names::{NameHolder, UnsyncedNames};
 pub use own_folder::{Access, FileUse, OwnFolder};
 
@@ -54,6 +56,8 @@ struct DiskState {
     next_number: u64,
     /// Names that a sandboxed program uses, by the names of the files in its folder.
     aliases: BTreeMap<PathBuf, PathBuf>,
+    /// What the last crash has lost.
+    losses: Vec<FileLoss>,
 }
 
 /// A file that the program has opened for writing.
@@ -305,8 +309,26 @@ impl SimulatedDisk {
     /// Loses the buffers, and refuses all changes until the program has [ended](SimulatedDisk::finish_program).
     pub fn kill_program(&self) {
         let mut state = self.state.borrow_mut();
-        state.open.clear();
+        for mut open in std::mem::take(&mut state.open).into_values().filter(|open| open.buffer.len() > 0) {
+            let log = &state.files[open.file];
+            let Some(file) = log.path.clone() else { continue };
+            let offset = if open.appends { log.bytes } else { open.at };
+            let change = LostChange::Unflushed { offset, bytes: open.buffer.take(usize::MAX) };
+            state.losses.push(FileLoss { file, change });
+        }
         state.is_killed = true;
+    }
+
+    /// Returns what has been lost since the last call, with the files' [shown names](SimulatedDisk::shown_name).
+    pub fn take_losses(&self) -> Vec<FileLoss> {
+        let mut losses = std::mem::take(&mut self.state.borrow_mut().losses);
+        for loss in &mut losses {
+            loss.file = self.shown_name(&loss.file);
+            if let LostChange::Rename { from } = &mut loss.change {
+                *from = self.shown_name(from);
+            }
+        }
+        losses
     }
 
     /// Notes that all files are gone, so that no power failure restores one. No file is open.
@@ -320,7 +342,7 @@ impl SimulatedDisk {
     /// Loses a part of the unsynced changes after the program has been killed. A random number of the first changes of names
     /// survive. So do a random number of the first writes of each file, and a random part of the next one.
     pub fn fail_power(&self, random: &mut SplitMix64) -> io::Result<()> {
-        let mut state = self.state.borrow_mut();
+        let state = &mut *self.state.borrow_mut();
         state.lose_names(random)?;
         for file in &mut state.files {
             let unsynced = std::mem::take(&mut file.unsynced);
@@ -328,11 +350,16 @@ impl SimulatedDisk {
                 continue;
             };
             let kept = random.below(unsynced.len() as u32 + 1) as usize;
-            let mut image = std::fs::read(path)?;
+            let (mut image, mut lost) = (std::fs::read(path)?, Vec::new());
             for (index, write) in unsynced.iter().enumerate().skip(kept).rev() {
                 let torn = if index == kept { random.below_u64(write.length) } else { 0 };
+                let bytes = image.get((write.at + torn) as usize..(write.at + write.length) as usize);
+                lost.extend(bytes.map(|bytes| (write.at + torn, bytes.to_vec())));
                 write.undo(&mut image, torn);
             }
+            state
+                .losses
+                .extend(losses::join_writes(lost).map(|change| FileLoss { file: path.clone(), change }));
             std::fs::write(path, &image)?;
             file.bytes = image.len() as u64;
         }
@@ -360,6 +387,7 @@ impl DiskState {
     fn lose_names(&mut self, random: &mut SplitMix64) -> io::Result<()> {
         for change in self.names.lose(random) {
             change.undo()?;
+            self.losses.push(change.as_loss());
             match &change.from {
                 Some(from) => self.move_file(&change.path, from),
                 None => self.forget(&change.path),

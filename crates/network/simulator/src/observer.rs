@@ -3,6 +3,8 @@
 
 use std::net::SocketAddr;
 
+use splay_drivers::disk::FileLoss;
+
 use crate::entry::EntryKind;
 pub use crate::steps::ConnectionId;
 use crate::steps::NodeStep;
@@ -39,6 +41,8 @@ pub enum Observation<'a> {
     },
     /// A step of a node, if the simulation [follows them](crate::Simulation::follow_steps).
     Step(&'a NodeStep<'a>),
+    /// A crash or a power failure has undone a change to one of a node's files.
+    FileLoss { at: Time, node: u32, loss: &'a FileLoss },
 }
 
 /// A datagram, or bytes of a stream.

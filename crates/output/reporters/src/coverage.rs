@@ -10,7 +10,9 @@ use std::time::Duration;
 use splay_history::{Phase, Tally};
 use splay_report::checks::{Check, CheckKind, CheckState, Gap};
 use splay_report::evidence::Evidence;
-use splay_report::{CheckReport, CoverageReport, EndReason, InstanceNumber};
+use splay_report::{CheckReport, CoverageReport, EndReason, InstanceNumber, ResourceUsage};
+
+use crate::participation::Participation;
 
 /// A node's latest instance.
 #[derive(Debug, Clone, Copy, Default)]
@@ -22,10 +24,12 @@ struct Node {
     has_failed: bool,
 }
 
-/// A check that the nodes take part in one by one: `check.always`, `check.eventually` or a history.
+/// A check that the nodes take part in one by one: `check.always`, `check.eventually`, `check.reachable` or a history.
 #[derive(Debug, Default)]
 struct LocalCheck {
     nodes: BTreeSet<InstanceNumber>,
+    /// The nodes that have invoked one of a history's operations.
+    clients: BTreeSet<InstanceNumber>,
     /// When the last instance that kept it going ended, and whether a fault or churn stopped that instance.
     last_end: Option<(Duration, bool)>,
 }
@@ -43,6 +47,10 @@ pub struct Coverage {
     /// By instance number.
     nodes: Vec<Node>,
     started_nodes: u32,
+    live_nodes: u32,
+    participation: Participation,
+    /// The judge, and the state of the run when it gave its verdict.
+    verdict: Option<(InstanceNumber, Evidence)>,
     /// The nodes that have ever had an error.
     troubled: BTreeSet<InstanceNumber>,
     has_finished_node: bool,
@@ -69,6 +77,7 @@ impl Coverage {
         let starts = self.node(instance).starts + 1;
         *self.node(instance) = Node { starts, ..Node::default() };
         self.started_nodes += u32::from(starts == 1);
+        self.live_nodes += 1;
     }
 
     pub fn lose_thread(&mut self, instance: InstanceNumber, is_main: bool) {
@@ -79,7 +88,16 @@ impl Coverage {
     }
 
     /// `is_early`: the instance was stopped by something other than the end of the run.
-    pub fn end(&mut self, at: Duration, instance: InstanceNumber, reason: &EndReason, is_early: bool) {
+    pub fn end(
+        &mut self,
+        at: Duration,
+        instance: InstanceNumber,
+        reason: &EndReason,
+        usage: &ResourceUsage,
+        is_early: bool,
+    ) {
+        self.live_nodes = self.live_nodes.saturating_sub(1);
+        self.participation.add_usage(instance, usage);
         self.last_end = self.last_end.max(at);
         let has_failed = match reason {
             EndReason::Finished => self.node(instance).has_lost_thread,
@@ -104,9 +122,17 @@ impl Coverage {
                 if tally.add(*model, instance, *number, phase) {
                     *last_read = Some(at).max(*last_read);
                 }
+                let key = (history.clone(), CheckKind::History);
                 if matches!(phase, Phase::Ok(_)) {
-                    self.add_participant(instance, (history.clone(), CheckKind::History));
+                    self.add_participant(instance, key);
+                } else {
+                    self.local.entry(key).or_default().clients.insert(instance);
                 }
+            }
+            CheckReport::VerdictGiven { .. } if self.live_nodes > 0 => {
+                let evidence =
+                    Evidence { given: Some(at), live_nodes: Some(self.live_nodes), ..Evidence::default() };
+                self.verdict = Some((instance, evidence));
             }
             CheckReport::Coverage(report) => self.add(at, instance, report.clone()),
             _ => {}
@@ -114,7 +140,7 @@ impl Coverage {
     }
 
     fn add_participant(&mut self, instance: InstanceNumber, key: (String, CheckKind)) {
-        if key.1 != CheckKind::Eventually {
+        if matches!(key.1, CheckKind::Always | CheckKind::History) {
             self.ongoing.entry(instance).or_default().insert(key.clone());
         }
         self.local.entry(key).or_default().nodes.insert(instance);
@@ -143,6 +169,9 @@ impl Coverage {
                     self.suspensions.remove(&name);
                 }
             }
+            CoverageReport::Called { function, progress } => {
+                self.participation.add_call(at, function, progress)
+            }
             CoverageReport::ShuttingDown => self.shutdown = Some(at),
         }
     }
@@ -156,9 +185,14 @@ impl Coverage {
         let found = match check.kind {
             CheckKind::History => self.of_history(&key),
             CheckKind::Global | CheckKind::Converges => self.of_global_check(&key),
+            CheckKind::Verdict => self.verdict.map(|(_, evidence)| (evidence, None)),
+            // A later failure doesn't change the fact that a point was reached.
+            CheckKind::Reachable => self.of_local_check(&key).map(|(evidence, _)| (evidence, None)),
             _ => self.of_local_check(&key),
         };
         let Some((evidence, gap)) = found else { return check };
+        let of_run = || self.absent_nodes(&key).or_else(|| self.unanswered_function());
+        let gap = if check.gap.is_none() { gap.or_else(of_run) } else { gap };
         let mut check = match gap {
             Some((gap, reason)) => {
                 Check { reason: Some(reason), ..Check::with_gap(&check.name, check.kind, gap) }
@@ -196,7 +230,7 @@ impl Coverage {
     }
 
     fn of_local_check(&self, key: &(String, CheckKind)) -> Option<(Evidence, Option<ExplainedGap>)> {
-        let LocalCheck { nodes, last_end } = self.local.get(key)?;
+        let LocalCheck { nodes, last_end, .. } = self.local.get(key)?;
         let has_stopped = last_end.is_some_and(|(at, is_early)| is_early && at < self.last_end);
         let gap = self
             .failure(|node| node.has_failed)
@@ -209,6 +243,33 @@ impl Coverage {
             ..Evidence::default()
         };
         Some((evidence, gap))
+    }
+
+    fn unanswered_function(&self) -> Option<ExplainedGap> {
+        let function = self.participation.unanswered_function(self.shutdown.unwrap_or(self.last_end))?;
+        Some((Gap::Unanswered, format!("no call to `{function}` was ever answered")))
+    }
+
+    fn absent_nodes(&self, key: &(String, CheckKind)) -> Option<ExplainedGap> {
+        let absent = if key.1 == CheckKind::Verdict {
+            self.participation.count_absent(&BTreeSet::from([self.verdict?.0]))
+        } else {
+            let LocalCheck { nodes, clients, .. } = self.local.get(key)?;
+            if 2 * nodes.len() < clients.len() {
+                let reason = format!(
+                    "only {} of its {} clients ever completed an operation",
+                    nodes.len(),
+                    clients.len()
+                );
+                return Some((Gap::FewNodes, reason));
+            }
+            self.participation.count_absent(nodes)
+        };
+        let all = self.started_nodes as usize;
+        let reason = format!(
+            "{absent} of the {all} nodes took no part in it, and never sent or never received a message"
+        );
+        (2 * absent > all).then_some((Gap::FewNodes, reason))
     }
 
     /// Names a node that its own error has removed from a check, preferably one that couldn't restart.

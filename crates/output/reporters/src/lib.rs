@@ -15,6 +15,7 @@ mod kinds;
 mod logs;
 pub mod machines;
 pub mod measures;
+mod participation;
 pub mod perfetto;
 pub mod population;
 pub mod progress;

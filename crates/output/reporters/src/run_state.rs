@@ -158,7 +158,7 @@ impl RunState {
                     EndReason::Lost => event.at < self.stopped_at,
                     _ => false,
                 };
-                self.check_results.coverage.end(event.at, *instance, ending, is_early);
+                self.check_results.coverage.end(event.at, *instance, ending, usage, is_early);
                 if is_early {
                     self.population.stop(*instance, event.at.as_secs_f64());
                 }

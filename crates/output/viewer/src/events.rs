@@ -5,6 +5,7 @@ use splay_model::faults::Fault;
 
 use splay_report::EndReason;
 use splay_report::event::{Event, EventKind};
+use splay_reporters::check_results::Violation;
 
 /// Further events of one kind are only counted.
 const MAX_LINES: usize = 5_000;
@@ -56,6 +57,10 @@ fn cut(text: &str, chars: usize) -> String {
     text.char_indices().nth(chars).map_or(text.to_owned(), |(at, _)| format!("{}…", &text[..at]))
 }
 
+fn violation_text(name: &str, message: &str) -> String {
+    cut(&format!("{name}: {message}"), MAX_ERROR_CHARS)
+}
+
 /// Counts an item, and keeps it if it is among the first.
 fn keep<T>(list: &mut Vec<T>, count: &mut usize, most: usize, item: impl FnOnce() -> T) {
     *count += 1;
@@ -78,7 +83,7 @@ impl Events {
             }
             // Each instance reports a global check.
             EventKind::Violated { instance, name, message } => {
-                let text = cut(&format!("{name}: {message}"), MAX_ERROR_CHARS);
+                let text = violation_text(name, message);
                 if self.violations.len() < MAX_ERRORS
                     && self.violations.iter().all(|other| other.text != text)
                 {
@@ -95,6 +100,18 @@ impl Events {
             }
             _ => {}
         }
+    }
+
+    /// A history is judged at the end of the run, but it was violated when the last of its conflicting operations ended.
+    pub fn backdate(&mut self, violations: &[Violation]) {
+        for Violation { name, message, operations, .. } in violations {
+            let Some(end) = operations.iter().map(|(_, at, _)| *at).max() else { continue };
+            let text = violation_text(name, message);
+            if let Some(note) = self.violations.iter_mut().find(|note| note.text == text) {
+                note.at = end.as_micros() as u64;
+            }
+        }
+        self.violations.sort_by_key(|note| note.at);
     }
 
     pub fn is_violated(&self) -> bool {

@@ -254,7 +254,7 @@ impl Collected {
                     self.connections.send((from, to), payload.len());
                 }
             }
-            Observation::Entry { .. } => {}
+            Observation::Entry { .. } | Observation::FileLoss { .. } => {}
         }
     }
 
@@ -366,7 +366,8 @@ impl Reporter for ViewerEvents {
         Ok(())
     }
 
-    fn finish(&mut self, _run_state: &RunState) -> Result<(), ReporterError> {
+    fn finish(&mut self, run_state: &RunState) -> Result<(), ReporterError> {
+        self.0.lock().events.backdate(run_state.check_results().violations());
         Ok(())
     }
 }

@@ -470,3 +470,41 @@ fn a_timer_that_only_counts_has_no_line() {
     let timers: Vec<&String> = lines.iter().filter(|line| line.starts_with("timer")).collect();
     assert_eq!(timers, ["timer of 2 (app.lua:15): has_given_up = true"], "{lines:#?}");
 }
+
+#[test]
+#[ignore = "full tier: slow"]
+fn a_set_or_counter_follows_the_update_that_went_wrong() {
+    let mut random = splay_model::seed::SplitMix64::new(1);
+    for (form, mistakes) in [("set", "skip undo"), ("list", "skip undo"), ("sum", "skip undo add")] {
+        for mistake in mistakes.split(' ') {
+            let victim = (102 + random.below(5)).to_string();
+            let lines = explain(include_str!("explanations/lost_update.lua"), "", &[form, mistake, &victim]);
+            assert_has(&lines, &format!("1 > 2  {}({victim})", mistake.replace("skip", "add")), "");
+            assert!(!lines.concat().contains("add(109)"), "{form} {mistake} {victim}: {lines:#?}");
+        }
+    }
+}
+
+#[test]
+fn a_crash_names_the_bytes_that_the_program_then_misses() {
+    for (fault, argument, end) in [
+        ("at 1s restart {1} silently", "flush", "last written at 0.500 s (app.lua:14), but not synced"),
+        ("at 1s restart {1}", "buffer", "never flushed"),
+    ] {
+        let violation = hunt(include_str!("explanations/unsynced_log.lua"), fault, &[argument]);
+        let left: usize = violation["message"].as_str().unwrap().parse().unwrap();
+        let lost: String = ('a'..='z').skip(left).collect();
+        let expected = format!("1 loses bytes {} to 26 of file `log`, {lost:?}: {end}", left + 1);
+        let lines = violation["explanation"]["lines"].as_array().unwrap();
+        assert!(lines.iter().any(|line| line["text"] == expected), "{expected}: {lines:#?}");
+    }
+}
+
+#[test]
+fn a_failed_condition_shows_the_node_that_it_names() {
+    let program = include_str!("explanations/late_farewell.lua");
+    let lines = explain(program, "", &["hello", "farewell"]);
+    assert_has(&lines, "3 > 2  hello()", "known[3] = true");
+    assert_has(&lines, "3 > 2  farewell()", "known[3] = nil");
+    assert_has(&explain(program, "", &[]), "from here on, 2 exposes {known = {}}", "");
+}

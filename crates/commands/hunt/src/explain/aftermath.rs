@@ -9,10 +9,12 @@ use splay_runtime::vm::inspection::data_flow::{Activation, Read, Trigger, Write}
 
 use super::checked::{Checked, variable_of};
 use super::excerpt::Outline;
+use super::exposed::Tree;
 use super::lines::{Item, assignment_text};
 use super::paths::field_name;
 use super::slice::Objection;
 use super::states::changes_at;
+use super::story::Story;
 use super::trace::{EventId, Message, Trace};
 use crate::monitor::FoundViolation;
 
@@ -44,24 +46,29 @@ struct Search<'a> {
     until: Duration,
     /// Such as `dead[3] = nil`, for a node that has never changed the differing field.
     unset_field: Option<String>,
+    /// Such as `"a" missing`, for a set that lacks an element.
+    missing: Option<String>,
     /// The kinds of messages that have changed the table of a checked variable, on any node.
     repairing_kinds: BTreeSet<(&'a str, bool)>,
 }
 
 impl Aftermath {
-    pub fn of(
-        trace: &Trace,
-        found: &FoundViolation,
-        objections: &[Objection],
-        checked: &Checked,
-    ) -> Aftermath {
+    pub fn of(trace: &Trace, found: &FoundViolation, story: &Story, checked: &Checked) -> Aftermath {
+        let objections = &story.objections;
         let events = || objections.iter().filter_map(Objection::event);
         let mut nodes: BTreeSet<u32> = match &found.difference {
             Some(difference) => difference.nodes.iter().copied().collect(),
-            None => events().map(|event| trace.event(event).instance).collect(),
+            None => {
+                events().map(|event| trace.event(event).instance).chain(story.named_nodes.clone()).collect()
+            }
         };
         // Other copies of the message that made the difference may arrive earlier.
-        let began = |event| trace.received(event).map_or(trace.event(event).at, |message| message.first_sent);
+        let began = |event| {
+            trace
+                .received(event)
+                .filter(|_| story.named_nodes.is_empty())
+                .map_or(trace.event(event).at, |message| message.first_sent)
+        };
         let restarts: Vec<EventId> =
             nodes.iter().filter_map(|&node| last_restart(trace, node, found.at)).collect();
         let since = events().chain(restarts.iter().copied()).map(began).max().unwrap_or_default();
@@ -71,7 +78,11 @@ impl Aftermath {
         let path =
             found.difference.as_ref().map(|difference| &difference.path).filter(|path| !path.is_empty());
         let unset_field = path.map(|path| format!("{} = nil", field_name(path)));
-        let search = Search { trace, checked, objections, until: found.at, unset_field, repairing_kinds };
+        let element = found.difference.as_ref().and_then(|difference| difference.element.as_deref());
+        let missing = element.map(|element| format!("{} missing", Tree::read(element)));
+        let unset_field = unset_field.filter(|_| !story.follows_update);
+        let search =
+            Search { trace, checked, objections, until: found.at, unset_field, missing, repairing_kinds };
 
         // A condition may object to a change at one node only, although the others should have followed it.
         if found.difference.is_none() && nodes.len() == 1 {
@@ -79,6 +90,14 @@ impl Aftermath {
         }
         let (mut aftermath, mut unreached) = (Aftermath::default(), Vec::new());
         for &node in &nodes {
+            let delivery =
+                story.missed.as_ref().and_then(|(at, value)| search.first_delivery(node, *at, value));
+            let has_arrived = delivery.as_ref().is_some_and(|attempt| matches!(attempt.item, Item::Event(_)));
+            let is_explained = has_arrived || story.has_moved_on;
+            aftermath.attempts.extend(delivery);
+            if is_explained {
+                continue;
+            }
             let is_peer = |from: u32| from != node && (nodes.len() == 1 || nodes.contains(&from));
             let messages = search.messages_to(node, since);
             if !messages.iter().any(|(_, message)| is_peer(message.from)) {
@@ -88,7 +107,10 @@ impl Aftermath {
         }
         for restart in restarts {
             let start = trace.event(restart);
-            aftermath.restarts.push((restart, changes_at(trace, start.instance, start.at)));
+            // The other elements of a set are beside the point.
+            let changes =
+                if element.is_some() { Vec::new() } else { changes_at(trace, start.instance, start.at) };
+            aftermath.restarts.push((restart, changes));
             aftermath.attempts.extend(search.first_news(start.instance, start.at));
         }
         aftermath.silence = silence_text(&nodes, &unreached, since).map(|text| (unreached, text));
@@ -96,7 +118,7 @@ impl Aftermath {
     }
 }
 
-fn last_restart(trace: &Trace, node: u32, until: Duration) -> Option<EventId> {
+pub fn last_restart(trace: &Trace, node: u32, until: Duration) -> Option<EventId> {
     let is_restart = |event: &Activation| event.instance == node && event.trigger == Trigger::Start(true);
     trace.flow.activations.iter().rposition(|event| is_restart(event) && event.at <= until)
 }
@@ -183,6 +205,7 @@ impl<'a> Search<'a> {
             items.extend(of_field.first().map(|(item, _)| *item));
         }
         let field = objection.map_or(self.unset_field.as_ref(), |objection| objection.texts.first());
+        let field = self.missing.as_ref().or(field.filter(|text| text.contains(" = ")));
         items.into_iter().zip(0..).map(|(item, rank)| self.attempt(item, rank, field)).collect()
     }
 
@@ -208,7 +231,10 @@ impl<'a> Search<'a> {
         // A handler that never looks at the field has usually given up because of the last thing that it read.
         let outermost =
             self.checked_reads(event).min_by_key(|read| variable_of(trace.write(read.write)).len());
-        let is_state = |write: &Write| write.is_state && !is_constant(trace, write);
+        let is_other_element =
+            |write: &Write| self.missing.is_some() && self.checked.is_table_changed_by(write);
+        let is_state =
+            |write: &Write| write.is_state && !is_constant(trace, write) && !is_other_element(write);
         let last_of_state = trace.event(event).reads.iter().rfind(|read| is_state(trace.write(read.write)));
         let obstacle = outermost.or(last_of_state).map(|read| read.write);
 
@@ -230,6 +256,18 @@ impl<'a> Search<'a> {
         };
         let note = if deeds.is_empty() { note } else { format!("{note} (it {})", deeds.join(" and ")) };
         Attempt { item, rank, note: Some(note), obstacle }
+    }
+
+    /// The first message that brought a node an update's value, or else the first that was lost with it.
+    fn first_delivery(&self, node: u32, since: Duration, value: &str) -> Option<Attempt> {
+        let messages = self.messages_to(node, since).into_iter().rev();
+        let carriers = messages.filter(|(_, message)| Outline::of(&message.content.text).carries(value));
+        let (item, _) = carriers.min_by_key(|(_, message)| message.arrives.is_none())?;
+        // Amounts aren't unique, so a counter may well have applied this message.
+        Some(match &self.missing {
+            Some(missing) => self.attempt(item, 0, Some(missing)),
+            None => Attempt { item, rank: 0, note: None, obstacle: None },
+        })
     }
 
     /// A node that has restarted depends on the first thing that it hears about the field.

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splay_overlay_svg::svg::shortened;
-use splay_runtime::vm::inspection::data_flow::{SourceLine, Value};
+use splay_runtime::vm::inspection::data_flow::{SourceLine, Trigger, Value};
 
 use super::aftermath::Aftermath;
 use super::checked::{Checked, variable_of};
 use super::lines::{Item, MAX_CHANGE_CHARS, assignment_text};
 use super::slice::Objection;
+use super::story::{Remark, Story};
 use super::trace::{EventId, Trace};
 
 /// Further changes of an event are left out: the nearest readers have named theirs first.
@@ -23,6 +24,11 @@ pub struct Changes {
     pub notes: BTreeMap<EventId, String>,
     /// See [`Aftermath::silence`].
     pub silence: Option<(Vec<u32>, String)>,
+    pub remarks: Vec<Remark>,
+    /// What crashes have taken from files.
+    pub losses: Vec<Remark>,
+    /// See [`Story::follows_update`].
+    pub follows_update: bool,
     /// The events to which the check objects.
     pub objected: BTreeSet<EventId>,
     /// The variables that a text of an event shows, with all their fields.
@@ -42,7 +48,19 @@ impl Changes {
         self.texts.entry(event).or_default();
     }
 
-    pub fn add_objection(&mut self, trace: &Trace, objection: &Objection) {
+    pub fn add_story(&mut self, trace: &Trace, story: &Story) {
+        (self.remarks, self.follows_update) = (story.remarks.clone(), story.follows_update);
+        for objection in &story.objections {
+            self.add_objection(trace, objection);
+        }
+        for write in story.writes.iter().map(|&write| trace.write(write)) {
+            if let Some(line) = write.line {
+                self.sources.entry(write.point.activation as usize).or_insert(line);
+            }
+        }
+    }
+
+    fn add_objection(&mut self, trace: &Trace, objection: &Objection) {
         let Some(event) = objection.event() else { return };
         self.objected.insert(event);
         for text in &objection.texts {
@@ -54,7 +72,8 @@ impl Changes {
         }
         // The exposed field stands for the variable of the same name.
         let variable = variable_of(write);
-        if variable.ends_with(&objection.field) && !variable.is_empty() {
+        let is_only_a_part = objection.field.is_empty() && variable.len() > 1;
+        if variable.ends_with(&objection.field) && !variable.is_empty() && !is_only_a_part {
             self.covered.push((event, variable));
         }
     }
@@ -76,6 +95,9 @@ impl Changes {
     /// Adds an event's changes of checked variables, and then the writes that others have read.
     pub fn add_writes(&mut self, trace: &Trace, checked: &Checked, event: EventId, read: &[u32]) {
         let own = checked.writes_of(event);
+        // A restart sets all the variables, and restores all the other elements.
+        let is_start = matches!(trace.event(event).trigger, Trigger::Start(_));
+        let read = if self.follows_update && is_start { &[] } else { read };
         for index in own.iter().chain(read) {
             let (write, is_checked) = (trace.write(*index), own.contains(index));
             let keys = variable_of(write);
@@ -83,10 +105,10 @@ impl Changes {
                 self.covered.iter().any(|(other, outer)| *other == event && keys.starts_with(outer));
             // Beside a checked variable, a temporary one only repeats a part of it.
             let is_temporary = !write.is_state && !is_checked;
-            if is_covered || is_temporary && (self.is_of_verdict || !own.is_empty()) {
+            if is_covered || is_temporary && (self.is_of_verdict || self.follows_update || !own.is_empty()) {
                 continue;
             }
-            if let Some(text) = assignment_text(write, is_checked) {
+            if let Some(text) = assignment_text(write, is_checked || self.follows_update) {
                 self.add(event, &text);
                 if write.value == Value::Object && !text.ends_with('…') {
                     self.covered.push((event, keys));

@@ -14,6 +14,7 @@ use super::landmarks::Past;
 use super::lines::{Item, is_single_drop};
 use super::routine::Routine;
 use super::slice::Objection;
+use super::story::Story;
 use super::subject::{Subject, keys_in, table_in};
 use super::trace::{EventId, Message, Trace, end_of};
 use super::verdict::{Landmarks, Verdict};
@@ -105,11 +106,12 @@ fn is_missed_deadline(found: &FoundViolation) -> bool {
 pub fn candidates(
     trace: &Trace,
     found: &FoundViolation,
-    objections: &[Objection],
+    story: &Story,
     verdict: Option<&Verdict<'_>>,
     checked: &Checked,
     aftermath: &Aftermath,
 ) -> Vec<Candidate> {
+    let objections = &story.objections;
     let subject = &Subject::of(trace, objections);
     let mut walk = Walk {
         trace,
@@ -130,7 +132,8 @@ pub fn candidates(
             .flat_map(|objection| &objection.points)
             .for_each(|&point| walk.add_point(0, point)),
     }
-    walk.add_aftermath(aftermath);
+    walk.add_story(story);
+    walk.add_aftermath(aftermath, story);
     walk.add_interrupted(found.at);
     walk.add_lost(found);
     if let Some(node) = found.instance.filter(|_| is_missed_deadline(found)) {
@@ -153,7 +156,7 @@ pub fn candidates(
     let own_items = |reached: &[(Item, u32)]| -> Vec<Item> {
         reached.iter().map(|(item, _)| *item).filter(|item| !subject.is_stranger(*item)).collect()
     };
-    if verdict.is_none() {
+    if verdict.is_none() && !story.follows_update {
         walk.add_landmarks(found, objections, &own_items(&reached));
     }
     for &(event, distance) in walk.landmarks.iter().rev() {
@@ -223,7 +226,16 @@ impl Walk<'_> {
         );
     }
 
-    fn add_aftermath(&mut self, aftermath: &Aftermath) {
+    fn add_story(&mut self, story: &Story) {
+        for &write in &story.writes {
+            let point = self.trace.write(write).point;
+            self.add_write(write);
+            self.landmarks.push((point.activation as usize, TO_LANDMARK));
+            self.add_point(TO_CONTEXT, point);
+        }
+    }
+
+    fn add_aftermath(&mut self, aftermath: &Aftermath, story: &Story) {
         for attempt in &aftermath.attempts {
             let Item::Event(event) = attempt.item else {
                 self.add(attempt.rank, attempt.item, 0);
@@ -231,7 +243,9 @@ impl Walk<'_> {
             };
             // Its line is as important as the change itself, but most of its causes have nothing to do with the field.
             self.landmarks.push((event, attempt.rank));
-            self.add_point(attempt.rank + TO_LANDMARK, end_of(event));
+            if !story.follows_update {
+                self.add_point(attempt.rank + TO_LANDMARK, end_of(event));
+            }
             if let Some(write) = attempt.obstacle.and_then(|write| self.routine.origin(write)) {
                 self.add_write(write);
                 self.add_point(attempt.rank + TO_LANDMARK, self.trace.write(write).point);

@@ -94,6 +94,12 @@ impl<'a> Outline<'a> {
         !self.find(key).is_empty()
     }
 
+    /// Whether it has a value, written as in Lua, either as such or as a key. The indices of a list don't count.
+    pub fn carries(&self, value: &str) -> bool {
+        let is_key = |entry: &Entry<'_>| entry.label.is_some() && entry.key == value.trim_matches('"');
+        self.entries.iter().any(|entry| entry.value == value || is_key(entry))
+    }
+
     /// Returns as much as fits in `max_chars`, beginning with the field at the end of each path. `None`: the message has
     /// no key of these paths.
     pub fn excerpt(&self, paths: &[Vec<String>], max_chars: usize) -> Option<String> {

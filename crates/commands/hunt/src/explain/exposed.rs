@@ -100,6 +100,21 @@ impl Tree {
         }
     }
 
+    pub fn integer(&self) -> Option<i64> {
+        self.to_string().parse().ok()
+    }
+
+    /// The value as a key of a path.
+    pub fn as_key(&self) -> String {
+        plain_key(&(0, self.bytes()))
+    }
+
+    /// Whether it has an element, in any of the forms that `check.set` accepts.
+    pub fn contains(&self, element: &Tree) -> bool {
+        let bytes = element.bytes();
+        matches!(self, Tree::Table(fields) if fields.iter().any(|(key, value)| is_entry_for(&bytes, key, value)))
+    }
+
     /// This state without a change.
     pub fn without(&self, change: &FieldChange) -> Tree {
         fn undo(tree: Option<Tree>, path: &[Key], old: Option<&Tree>) -> Option<Tree> {
@@ -109,6 +124,20 @@ impl Tree {
             Some(Tree::Table(fields))
         }
         undo(Some(self.clone()), &change.path, change.old.as_ref()).unwrap_or_else(|| self.clone())
+    }
+}
+
+impl std::fmt::Display for Tree {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&shown(&self.bytes()))
+    }
+}
+
+fn is_entry_for(element: &[u8], (_, key): &Key, value: &Tree) -> bool {
+    match value {
+        Tree::Plain(flag) if flag == b"f" => false,
+        Tree::Plain(item) if item != b"t" && key.starts_with(b"i") => item == element,
+        _ => key == element,
     }
 }
 
@@ -147,7 +176,13 @@ impl FieldChange {
     }
 
     pub fn value(&self) -> String {
-        self.new.as_ref().map_or("nil".to_owned(), |new| shown(&new.bytes()))
+        self.new.as_ref().map_or("nil".to_owned(), Tree::to_string)
+    }
+
+    /// Whether it may add or remove an element of the set whose path has `depth` keys.
+    pub fn involves(&self, element: &Tree, depth: usize) -> bool {
+        let mut values = self.old.iter().chain(&self.new);
+        self.path.get(depth).is_none_or(|key| values.any(|value| is_entry_for(&element.bytes(), key, value)))
     }
 
     /// Whether the other change adds a later element to the same list. A check that reads the list in order needs this one to

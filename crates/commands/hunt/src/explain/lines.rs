@@ -16,6 +16,7 @@ use splay_viewer::explanation::{ExplanationLine, LineKind};
 use super::changes::Changes;
 use super::excerpt::Outline;
 use super::group::{Arrival, Group};
+use super::story::Remark;
 use super::trace::{EventId, Message, Trace};
 use crate::monitor::{FaultPeriod, FoundViolation};
 
@@ -133,10 +134,16 @@ pub fn lines(
     let ends = single.iter().flat_map(|group| &group.arrivals).map(|arrival| arrival.message.from);
     let nodes: BTreeSet<u32> = ends.chain(single.iter().flat_map(|group| group.line.nodes.clone())).collect();
     single.extend(fault_groups(trace, found.at, &nodes));
+    for (kind, remarks) in [(LineKind::Timer, &changes.remarks), (LineKind::Fault, &changes.losses)] {
+        single.extend(
+            remarks.iter().cloned().map(|Remark { at, nodes, text, .. }| Group::new(at, kind, nodes, text)),
+        );
+    }
     // At one instant, a fault follows the event that it interrupts, and a start or a loss follows its fault.
     single.sort_by_key(|Group { line, .. }| {
         (
             line.at.as_micros(),
+            changes.remarks.iter().any(|remark| remark.is_conclusion && remark.text == line.text),
             matches!(line.kind, LineKind::Start | LineKind::Lost),
             line.kind == LineKind::Fault,
         )
@@ -154,7 +161,10 @@ pub fn lines(
             None => groups.push(group),
         }
     }
-    groups.iter_mut().for_each(|group| group.complete_round(trace));
+    // Equal gossip from different nodes isn't a quorum.
+    for group in groups.iter_mut().filter(|_| !changes.follows_update) {
+        group.complete_round(trace);
+    }
     let messages = groups.iter().flat_map(|group| &group.arrivals).map(|arrival| arrival.message);
     let calls = messages.filter(|message| !message.content.is_answer);
     let calls: BTreeSet<Option<u32>> = calls.map(|message| message.content.call).collect();
@@ -191,7 +201,7 @@ fn group_of<'a>(
     // A start runs the whole file, so a line number would say nothing.
     group.source = changes.sources.get(&event).copied().filter(|_| group.line.kind != LineKind::Start);
     // Without changes, a message may as well be a part of a broadcast.
-    if !group.line.changes.is_empty() {
+    if !group.line.changes.is_empty() && !changes.follows_update {
         group.complete_round(trace);
     }
     Some(group)

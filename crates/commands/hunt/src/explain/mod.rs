@@ -2,7 +2,7 @@
 //! objects to, and `verdict.rs` the answers that a judge objects to. `slice.rs` finds the messages and timers behind them,
 //! `aftermath.rs` the messages that failed to repair a difference, and `lines.rs` their words. `group.rs` makes one line of a
 //! broadcast, or of a round that `rounds.rs` finds. `difference.rs` compares the lines with the nearest run that passes, and
-//! `diagram.rs` draws them.
+//! `diagram.rs` draws them. `updates.rs` finds the update that a set or counter got wrong, and `files.rs` what a crash has lost.
 
 mod aftermath;
 mod changes;
@@ -12,6 +12,7 @@ mod difference;
 mod distances;
 mod excerpt;
 mod exposed;
+mod files;
 mod group;
 mod landmarks;
 mod lines;
@@ -20,8 +21,10 @@ mod rounds;
 mod routine;
 mod slice;
 mod states;
+mod story;
 mod subject;
 mod trace;
+mod updates;
 mod verdict;
 
 use std::sync::Arc;
@@ -33,6 +36,7 @@ use splay_runtime::program::Program;
 use splay_viewer::explanation::Explanation;
 
 use crate::monitor::{FoundViolation, Judgement};
+use story::Story;
 use trace::{Rerun, Trace};
 use verdict::Verdict;
 
@@ -52,10 +56,14 @@ pub fn explain(
     let rerun = Rerun { spec, program, judgement };
     let trace = rerun.trace()?;
     let Some(found) = &trace.found else { return Ok(None) };
-    let is_of_states = found.kind.reads_exposed_states();
-    let changes = if is_of_states { states::objected_changes(&rerun, &trace, found)? } else { Vec::new() };
+    let story =
+        match found.difference.as_ref().and_then(|difference| updates::story(&trace, found, difference)) {
+            Some(story) => story,
+            None if found.kind.reads_exposed_states() => states::story(&rerun, &trace, found)?,
+            None => Story::default(),
+        };
     let verdict = Verdict::of(&trace, found).filter(|_| found.name == VERDICT);
-    let lines = slice::select(&trace, found, changes, verdict.as_ref());
+    let lines = slice::select(&trace, found, story, verdict.as_ref());
     let messages = lines.iter().flat_map(|line| &line.packets).map(|&packet| trace.message(packet));
     // A passing run has its verdict earlier, so the judge's messages always differ.
     let messages =

@@ -21,7 +21,9 @@ use super::aftermath::Aftermath;
 use super::changes::Changes;
 use super::checked::Checked;
 use super::distances::{Candidate, candidates};
+use super::files;
 use super::lines::{Item, lines};
+use super::story::Story;
 use super::trace::{EventId, Message, Trace, end_of, whole_microseconds};
 use super::verdict::Verdict;
 use crate::monitor::FoundViolation;
@@ -34,6 +36,7 @@ const TO_REPETITION: u32 = 2;
 
 /// Further candidates are left out, even if there is room.
 const MAX_DISTANCE: u32 = 8;
+const MAX_DISTANCE_FROM_UPDATE: u32 = 3;
 
 /// A part of a run to which a check objects.
 #[derive(Default)]
@@ -58,33 +61,30 @@ impl Objection {
     }
 }
 
-/// Returns the lines of the explanation. `objections`: those of a global check.
+/// Returns the lines of the explanation. `story` is empty unless the check is global.
 pub fn select(
     trace: &Trace,
     found: &FoundViolation,
-    mut objections: Vec<Objection>,
+    mut story: Story,
     verdict: Option<&Verdict<'_>>,
 ) -> Vec<ExplanationLine> {
     if let Some(verdict) = verdict {
         let objection = |&answer| Objection::new([answer], verdict.texts(answer));
-        objections = verdict.answers.iter().map(objection).collect();
-    } else if objections.is_empty() {
-        objections = other_objections(trace, found);
+        story.objections = verdict.answers.iter().map(objection).collect();
+    } else if story.objections.is_empty() {
+        story.objections = other_objections(trace, found);
     }
-    let checked = Checked::of(trace, found, &objections);
+    let checked = Checked::of(trace, found, &story.objections);
     // A set or counter can also be wrong at once, before any message could repair it.
     let is_convergence = found.kind == CheckKind::Converges && found.within.is_some();
-    let aftermath = if is_convergence {
-        Aftermath::of(trace, found, &objections, &checked)
-    } else {
-        Aftermath::default()
-    };
+    let aftermath =
+        if is_convergence { Aftermath::of(trace, found, &story, &checked) } else { Aftermath::default() };
     let mut changes = Changes::new(verdict.is_some());
-    for objection in &objections {
-        changes.add_objection(trace, objection);
-    }
+    changes.add_story(trace, &story);
+    changes.losses = files::losses(trace, found.at);
+    let max_distance = if story.follows_update { MAX_DISTANCE_FROM_UPDATE } else { MAX_DISTANCE };
     changes.add_aftermath(&aftermath);
-    let mut open = candidates(trace, found, &objections, verdict, &checked, &aftermath);
+    let mut open = candidates(trace, found, &story, verdict, &checked, &aftermath);
     let (mut chosen, mut line_count, mut shown) = (Vec::new(), 0, Vec::new());
     while let Some(candidate) = take_nearest(trace, &mut open, &shown) {
         let mut more = changes.clone();
@@ -98,8 +98,10 @@ pub fn select(
         // Excerpts take time, and don't change the number of lines.
         let longer = lines(trace, found, &chosen, &more, &[]);
         // A message that joins a line costs nothing, and completes a quorum.
-        let is_near = distance(trace, &candidate, &shown) <= MAX_DISTANCE;
-        if longer.len() <= line_count || is_near && longer.len() <= MAX_LINES {
+        let is_near = distance(trace, &candidate, &shown) <= max_distance;
+        if longer.len() <= line_count && (is_near || !story.follows_update)
+            || is_near && longer.len() <= MAX_LINES
+        {
             (changes, line_count, shown) = (more, longer.len(), causing_messages(trace, &longer, &aftermath));
         } else {
             chosen.pop();

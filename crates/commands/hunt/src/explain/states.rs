@@ -1,20 +1,23 @@
 //! Finds the changes of exposed states to which a global check objects. A check reads all states, so its reads say nothing.
 //! Instead each node is set back to earlier states, for as long as the check still fails with the same message.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use splay_common::failure::Failure;
+use splay_overlay_svg::svg::shortened;
 use splay_report::Difference;
+use splay_report::checks::CheckKind;
 use splay_runtime::vm::inspection::data_flow::{Exposure, Trigger};
 use splay_simulator::Simulation;
 use splay_simulator::recording::Recorder;
 
 use super::checked::variable_of;
 use super::exposed::{FieldChange, Tree};
-use super::lines::value_text;
+use super::lines::{MAX_MESSAGE_CHARS, value_text};
 use super::paths::{keys_of, overlap};
 use super::slice::Objection;
+use super::story::{Story, overwritten};
 use super::trace::{Rerun, Trace, end_of};
 use crate::monitor::FoundViolation;
 
@@ -23,6 +26,9 @@ const MAX_TRIALS: u32 = 2_000;
 
 /// A check may object to all nodes, such as one that counts them. The latest changes stand for the others.
 const MAX_CHANGES: usize = 5;
+
+/// A goal is usually unmet at the start too, so bisection can't find when a node last met it. This many states are tried one by one.
+const MAX_RECENT_STATES: usize = 32;
 
 /// The states of a live node since its start, and the one that it has in a trial.
 struct History<'a> {
@@ -38,15 +44,44 @@ struct Trials<'a> {
     count: u32,
 }
 
+pub fn story(rerun: &Rerun<'_>, trace: &Trace, found: &FoundViolation) -> Result<Story, Failure> {
+    if let Some(difference) = &found.difference {
+        return Ok(Story { objections: last_changes(trace, difference, found.at), ..Story::default() });
+    }
+    let named_nodes = named_nodes(trace, found);
+    let mut story =
+        Story { objections: objected_changes(rerun, trace, found, &named_nodes)?, ..Story::default() };
+    if found.kind == CheckKind::Converges {
+        story.writes =
+            story.objections.iter().filter_map(|objection| overwritten(trace, objection.write?)).collect();
+    }
+    // A node can be wrong because it has failed to change.
+    for (node, history) in histories(trace, found.at) {
+        let mut events = story.objections.iter().filter_map(Objection::event);
+        if named_nodes.contains(&node) && events.all(|event| trace.event(event).instance != node) {
+            let last = history.states[history.tried];
+            let state = shortened(&tree_of(last).to_string(), MAX_MESSAGE_CHARS);
+            story.add_conclusion(last.at, node, &format!("exposes {state}"));
+        }
+    }
+    Ok(Story { named_nodes, ..story })
+}
+
+/// The nodes that a condition was looking at when it failed. It may have passed some of them, so only those in its reason count.
+fn named_nodes(trace: &Trace, found: &FoundViolation) -> BTreeSet<u32> {
+    let words = found.message.split(|letter: char| !letter.is_alphanumeric());
+    let numbers: BTreeSet<u32> = words.filter_map(|word| word.parse().ok()).collect();
+    let read = trace.check_of(found).into_iter().flat_map(|check| &check.nodes);
+    read.copied().filter(|node| numbers.contains(node)).collect()
+}
+
 /// Returns the changes without which the check would hold, the latest first.
-pub fn objected_changes(
+fn objected_changes(
     rerun: &Rerun<'_>,
     trace: &Trace,
     found: &FoundViolation,
+    named_nodes: &BTreeSet<u32>,
 ) -> Result<Vec<Objection>, Failure> {
-    if let Some(difference) = &found.difference {
-        return Ok(last_changes(trace, difference, found.at));
-    }
     let (config, _files) = rerun.configure(None)?;
     let mut simulation = Simulation::new(config, Recorder::new(), |_| ())?;
     simulation.run(found.at.saturating_sub(Duration::from_micros(1))).map_err(Failure::Worker)?;
@@ -59,7 +94,10 @@ pub fn objected_changes(
     let with_all_changes = |exposure| (exposure, changes_of(trace, exposure));
     if is_repeated {
         for node in nodes {
-            let needed = trials.set_back(node).map(with_all_changes);
+            let is_suspect =
+                found.kind == CheckKind::Converges && (named_nodes.is_empty() || named_nodes.contains(&node));
+            let relapse = if is_suspect { trials.last_relapse(node) } else { None };
+            let needed = relapse.or_else(|| trials.set_back(node)).map(with_all_changes);
             objected.extend(needed.map(|(exposure, changes)| (exposure, trials.needed(exposure, changes))));
         }
     } else {
@@ -92,13 +130,6 @@ fn last_changes(trace: &Trace, difference: &Difference, until: Duration) -> Vec<
                 break;
             }
             state = before;
-        }
-    }
-    // If a whole set is wrong, the element that it has gained last is as innocent as the others.
-    for objection in &mut found {
-        if objection.field.len() > field.len() {
-            objection.field.truncate(field.len());
-            objection.texts.clear();
         }
     }
     found
@@ -177,6 +208,18 @@ impl<'a> Trials<'a> {
         (!needed.is_empty()).then_some(needed)
     }
 
+    /// For a node whose first state is as bad as its last, the latest change that brought the violation back.
+    fn last_relapse(&mut self, node: u32) -> Option<&'a Exposure> {
+        let (last, message) = (self.histories[&node].tried, &self.found.message);
+        let mut fails = |index| self.try_state(node, index).is_some_and(|verdict| verdict == *message);
+        let recent = if fails(0) { MAX_RECENT_STATES } else { 0 };
+        let better =
+            (1..last).rev().take(recent).find(|&index| !fails(index)).filter(|_| self.count <= MAX_TRIALS);
+        let history = self.histories.get_mut(&node)?;
+        history.tried = better.map_or(last, |index| index + 1);
+        better.map(|index| history.states[index + 1])
+    }
+
     /// Sets a node back as far as the violation stays. Returns the change at which that ends; `None`: the node has no part in it.
     fn set_back(&mut self, node: u32) -> Option<&'a Exposure> {
         let (last, message) = (self.histories[&node].tried, &self.found.message);
@@ -220,7 +263,7 @@ fn remembered_changes<'a>(trace: &'a Trace, found: &FoundViolation) -> impl Iter
 }
 
 /// The changes that lead to an exposed state from the one before.
-fn changes_of(trace: &Trace, exposure: &Exposure) -> Vec<FieldChange> {
+pub fn changes_of(trace: &Trace, exposure: &Exposure) -> Vec<FieldChange> {
     tree_of(exposure).changes(&state_before(trace, exposure))
 }
 
@@ -229,7 +272,7 @@ fn state_before(trace: &Trace, exposure: &Exposure) -> Tree {
     trace.flow.exposures.iter().rfind(is_earlier).map_or(Tree::Table(BTreeMap::new()), tree_of)
 }
 
-fn tree_of(exposure: &Exposure) -> Tree {
+pub fn tree_of(exposure: &Exposure) -> Tree {
     // An exposed nil has no bytes.
     exposure
         .state
@@ -239,7 +282,7 @@ fn tree_of(exposure: &Exposure) -> Tree {
 }
 
 /// Finds the writes behind changes of an exposed state. Several messages can arrive at one instant, and one can write much.
-fn objections(trace: &Trace, exposure: &Exposure, changes: &[FieldChange]) -> Vec<Objection> {
+pub fn objections(trace: &Trace, exposure: &Exposure, changes: &[FieldChange]) -> Vec<Objection> {
     let events = trace.last_events(exposure.instance, exposure.at);
     let reads = exposure.point.map_or(&[][..], |end| &trace.event(end.activation as usize).reads);
     let is_of_instant = |write: &u32| events.contains(&(trace.write(*write).point.activation as usize));

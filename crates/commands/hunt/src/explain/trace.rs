@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splay_common::failure::Failure;
+use splay_drivers::disk::FileLoss;
 use splay_drivers::driver::{Cause, Step};
 use splay_engines::sim::folders::InstanceFolders;
 use splay_engines::sim::options;
@@ -15,7 +16,7 @@ use splay_engines::spec::RunSpec;
 use splay_model::script::Script;
 use splay_runtime::program::Program;
 use splay_runtime::vm::inspection::data_flow::{
-    self, Activation, DataFlow, FailedCall, Point, Read, SourceLine, Trigger, Violation, Write,
+    self, Activation, DataFlow, Effect, FailedCall, Point, Read, SourceLine, Trigger, Violation, Write,
 };
 use splay_simulator::causes::{Causes, PacketNumber};
 use splay_simulator::dissect::calls::{Calls, Content};
@@ -89,6 +90,8 @@ struct TracedStep {
 pub struct Trace {
     pub found: Option<FoundViolation>,
     pub faults: Vec<FaultPeriod>,
+    /// What crashes have taken from files, each with its time and its node.
+    pub losses: Vec<(Duration, u32, FileLoss)>,
     /// All packets; the first has the number 1.
     pub messages: Vec<Message>,
     /// Each step has an activation here, even if it ran no code of the program.
@@ -159,6 +162,10 @@ impl Rerun<'_> {
             simulation.recorder().borrow_mut().set_observer(Box::new(move |observation| match observation {
                 Observation::Packet(packet) => observer.borrow_mut().add_packet(&packet),
                 Observation::Step(step) => observer.borrow_mut().add_step(step),
+                Observation::FileLoss { at, node, loss } => {
+                    let at = whole_microseconds(Duration::from_nanos(at));
+                    observer.borrow_mut().trace.losses.push((at, node, loss.clone()));
+                }
                 _ => {}
             }));
         })?;
@@ -308,6 +315,11 @@ impl Trace {
     /// Such as `raft.lua:17`.
     pub fn place(&self, line: SourceLine) -> String {
         format!("{}:{}", self.flow.files[line.file as usize], line.number)
+    }
+
+    /// Such as ` (raft.lua:17)`; empty if the line is unknown.
+    pub fn place_of(&self, effect: &Effect) -> String {
+        effect.line.map_or(String::new(), |line| format!(" ({})", self.place(line)))
     }
 
     /// The point that wrote the value of a read.

@@ -249,7 +249,7 @@ impl SearchStats {
         }
         // A fault that kills the instances that give up, or that never take part, doesn't make the program right.
         let is_inherent = |check: &&Check| {
-            matches!(check.gap, Some(Gap::Abandoned | Gap::FewNodes))
+            matches!(check.gap, Some(Gap::Abandoned | Gap::FewNodes | Gap::Unanswered))
                 || crate::unchecked::is_met_by_few(check)
         };
         for check in first.iter().filter(|check| is_complete && is_inherent(check)) {

@@ -275,8 +275,8 @@ impl RunMonitor {
         match &report {
             Report::Started { instance, .. } => coverage.start(*instance),
             Report::ThreadDied { instance, lives_on, .. } => coverage.lose_thread(*instance, *lives_on),
-            Report::Ended { instance, at, reason, .. } => {
-                coverage.end(since(*at), *instance, reason, *reason == EndReason::Stopped);
+            Report::Ended { instance, at, reason, usage, .. } => {
+                coverage.end(since(*at), *instance, reason, usage, *reason == EndReason::Stopped);
             }
             _ => {}
         }

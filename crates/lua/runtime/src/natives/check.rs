@@ -10,6 +10,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use super::function_table;
+use crate::codec::benc;
 use crate::host::{CheckKind, CheckReport, CheckStage, CoverageReport, Difference, VERDICT};
 use crate::native;
 use crate::vm::reporting::checks::Exposure;
@@ -152,6 +153,14 @@ fn seconds(stack: Stack, index: i32) -> Result<Duration, NativeError> {
     seconds.map_err(|_| "a check needs a number of seconds, not NaN".into())
 }
 
+/// Encodes the first value of the list at an index; `None`: there is no such value.
+fn first_of_list(stack: Stack, index: i32) -> Option<Vec<u8>> {
+    let mut list = Vec::new();
+    benc::encode(stack, index, &mut list).ok()?;
+    let values = list.strip_prefix(b"l").filter(|values| *values != b"e")?;
+    Some(values[..benc::skip(values).ok()?].to_vec())
+}
+
 /// Reads the first two arguments of most functions here.
 fn kind_and_name(stack: Stack) -> Result<(CheckKind, String), NativeError> {
     let kind = match &*stack.check_bytes(1)? {
@@ -182,6 +191,7 @@ native! {
     /// `register(kind, name) -> boolean`: adds a check to those of the run. Returns whether this engine supports it.
     fn register(cx, stack) {
         let (kind, name) = kind_and_name(stack)?;
+        cx.totals.checks.follows_calls.set(true);
         let is_supported = !kind.reads_exposed_states() || cx.driver().is_virtual();
         cx.report_stage(name, kind, if is_supported { CheckStage::Registered } else { CheckStage::Unsupported });
         stack.push_bool(is_supported);
@@ -196,7 +206,7 @@ native! {
             Exposure::Constant if kind.reads_exposed_states() => CheckStage::ExercisedOnConstantStates,
             _ => CheckStage::Exercised,
         };
-        if kind == CheckKind::Always {
+        if matches!(kind, CheckKind::Always | CheckKind::Reachable) {
             cx.report_coverage(CoverageReport::HeldLocally { name: name.clone(), kind });
         }
         cx.report_stage(name, kind, stage);
@@ -238,7 +248,8 @@ native! {
     }
 
     /// `violated(kind, name, message, within, path, node...)`: a property is violated. It had `within` seconds to become
-    /// true; nil: none. The remaining arguments are optional, and say where the exposed states are wrong.
+    /// true; nil: none. The remaining arguments are optional, and say where the exposed states are wrong. For a set, the last
+    /// one is a list with the element that is missing or shouldn't be there.
     fn violated(cx, stack) {
         let ((kind, name), message) = (kind_and_name(stack)?, text(stack, 3)?);
         let within = stack.number(4).map(|_| seconds(stack, 4)).transpose()?;
@@ -247,7 +258,7 @@ native! {
         }
         let difference = stack.text(5).map(|path| {
             let nodes = (6..=stack.top()).filter_map(|index| stack.number(index)).map(|node| node as u32);
-            Difference { nodes: nodes.collect(), path }
+            Difference { nodes: nodes.collect(), path, element: first_of_list(stack, stack.top()) }
         });
         cx.trace_violation(&name);
         if kind.reads_exposed_states() {

@@ -81,6 +81,10 @@ fn may_change(cx: &Ctx, change: FileChange, path: impl FnOnce(&SimulatedDisk) ->
         && let Some(path) = path(&disk)
     {
         cx.announce(Step::File(change, &disk.shown_name(&path)));
+        // A write is traced once its bytes are known.
+        if change != FileChange::Write && !cx.killed.get() {
+            cx.trace_file(change, &[], || Some(disk.shown_name(&path)));
+        }
     }
     !cx.killed.get()
 }
@@ -261,6 +265,7 @@ native! {
         }
         let count = stack.number(2).map_or(usize::MAX, |count| count as usize);
         let Some(bytes) = disk.take(number, count) else { return Ok(Return::Values(0)) };
+        cx.trace_file(FileChange::Write, &bytes, || Some(disk.shown_name(&disk.path_of_open(number)?)));
         stack.push_bytes(&bytes);
         Ok(Return::Values(1))
     }

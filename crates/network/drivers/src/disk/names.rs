@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use splay_model::seed::SplitMix64;
 
-use super::UnsyncedWrite;
+use super::{FileLoss, LostChange, UnsyncedWrite};
 use crate::opened_files;
 
 /// Changes that a power failure can undo. Of more, the oldest are durable.
@@ -67,6 +67,15 @@ impl NameChange {
 
     fn paths(&self) -> impl Iterator<Item = &PathBuf> {
         std::iter::once(&self.path).chain(&self.from)
+    }
+
+    pub fn as_loss(&self) -> FileLoss {
+        let change = match (&self.from, &self.replaced) {
+            (Some(from), _) => LostChange::Rename { from: from.clone() },
+            (None, Some(_)) => LostChange::Erasure,
+            (None, None) => LostChange::Creation,
+        };
+        FileLoss { file: self.path.clone(), change }
     }
 
     /// Restores the files. All later changes have been undone.

@@ -13,6 +13,7 @@ use splay_runtime::host::InstanceConfig;
 use splay_runtime::worker::{ScenarioEngine, Worker, apply};
 
 use super::{Simulation, address};
+use crate::observer::Observation;
 use crate::recording::EntryKind;
 use crate::time::nanoseconds;
 
@@ -87,9 +88,15 @@ impl Simulation {
     /// Executes an order, with its effects on the disk of the instance.
     fn apply_order(&mut self, order: Order, loses_power: bool) {
         match order {
-            Order::Stop(node) if loses_power && self.worker.is_live(node) => {
+            Order::Stop(node) if self.worker.is_live(node) => {
                 apply(self, order);
-                self.disks.borrow_mut().fail_power(node);
+                if loses_power {
+                    self.disks.borrow_mut().fail_power(node);
+                }
+                let (at, disk) = (nanoseconds(self.now()), self.disks.borrow().get(node));
+                for loss in &disk.map_or(Vec::new(), |disk| disk.take_losses()) {
+                    self.recorder.borrow_mut().observe(Observation::FileLoss { at, node, loss });
+                }
             }
             Order::Start(StartOrder { node, keeps_files: false, .. }) => {
                 apply(self, order);

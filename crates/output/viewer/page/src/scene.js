@@ -27,7 +27,8 @@ export class Scene {
   draw() {
     const { app, run } = this;
     const event = latest(app.summaryOf(run), app.time);
-    const texts = app.summaryOf(run).flatMap(({ at, text }) => (at === event?.at ? [text] : []));
+    const simultaneous = app.summaryOf(run).filter(({ at }) => at === event?.at);
+    const texts = simultaneous.map(({ text }) => text.split("\n")[0]);
     // A sentence stays while its counts change, so it has its time.
     fill(
       this.caption,

@@ -6,6 +6,7 @@ use crate::codec::benc;
 use crate::host::{CheckKind, CheckStage};
 use crate::native;
 use crate::vm::Return;
+use crate::vm::inspection::data_flow::EffectKind;
 
 native! {
     /// `converge_within(name, seconds)`: the nodes have at least this time, from now on.
@@ -55,7 +56,8 @@ native! {
         benc::encode(stack, 2, &mut step).map_err(|error| error.to_string())?;
         cx.totals.checks.clients.borrow_mut().insert(cx.number());
         let mut updates = cx.totals.checks.updates.borrow_mut();
-        let steps = updates.entry(name).or_default();
+        let steps = updates.entry(name.clone()).or_default();
+        cx.trace_effect(|| EffectKind::Update { check: name, number: steps.len() + 1, step: step.clone() });
         steps.push(step);
         stack.push_number(steps.len() as f64);
         Ok(Return::Values(1))

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use splay_drivers::driver::Query;
+use splay_report::CallProgress;
 use splay_scheduler::threads::ThreadId;
 
 use super::caller::add_proof;
@@ -17,6 +18,7 @@ use super::layer_calls::LayerCall;
 use super::link::check_length;
 use super::reply::{Style, failure};
 use super::spans::{self, Span};
+use super::unanswered;
 use crate::codec::benc;
 use crate::natives::events::deadline_from;
 use crate::natives::socket::guard;
@@ -197,6 +199,7 @@ impl<C: Carrier> Pending<C> {
     }
 
     fn fail(&self, cx: &Ctx, stack: Stack, error: &str) -> i32 {
+        unanswered::end(cx, self.thread, CallProgress::Failed);
         cx.trace_failed_call(self.thread, error);
         if self.span.is_some() {
             self.failed.replace(Some(error.to_owned()));
@@ -238,6 +241,7 @@ impl<C: Carrier> Request for Pending<C> {
     }
 
     fn release(&mut self, cx: &Ctx, _thread: ThreadId) {
+        unanswered::end(cx, self.thread, CallProgress::Sent);
         spans::over(cx, self.span, self.failed.take());
         let common = self.carrier.common();
         match self.stage {
@@ -392,6 +396,9 @@ pub fn make_for<C: Carrier>(
         }
         encoded
     };
+    if let Some(call) = call.filter(|_| outgoing.of_layer.is_none()) {
+        unanswered::begin(cx, thread, stack, call);
+    }
     cx.trace_call(thread, outgoing.to, encode);
     let span = spans::made(cx, outgoing.to, encode);
     let failed = RefCell::default();

@@ -26,6 +26,7 @@ mod rpcq_server;
 mod serve;
 mod small_map;
 pub(super) mod spans;
+mod unanswered;
 pub(super) mod urpc;
 mod urpc_message;
 mod urpc_server;

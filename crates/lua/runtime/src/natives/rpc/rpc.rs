@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use splay_drivers::driver::{SocketId, SocketOption, Transport, WatchMode};
+use splay_report::CallProgress;
 use splay_scheduler::threads::ThreadId;
 
 use super::call::{Carrier, Common, Outgoing, encode_call};
@@ -15,6 +16,7 @@ use super::functions::shared_functions;
 use super::link::{self, Incoming, Outbound};
 use super::reply::{CORRUPTED, Style, failure, success};
 use super::rpc_server::Servers;
+use super::unanswered;
 use crate::codec::benc::Reader;
 use crate::codec::llenc;
 use crate::natives::function_table;
@@ -62,6 +64,7 @@ impl Caller {
     }
 
     fn fail(&self, cx: &Ctx, error: &str) {
+        unanswered::end(cx, self.thread, CallProgress::Failed);
         cx.complete(self.thread, |stack| {
             cx.trace_failed_call(self.thread, error);
             failure(stack, self.style, error)
@@ -70,6 +73,7 @@ impl Caller {
 
     fn answered(&self, cx: &Ctx, reply: &[u8]) {
         cx.kinds.count_received(Kind::RPC_REPLY);
+        unanswered::end(cx, self.thread, CallProgress::Answered);
         let elapsed = cx.now().saturating_sub(self.started);
         cx.complete(self.thread, |stack| {
             if self.style == Style::Ping {

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use splay_drivers::driver::{SocketId, SocketOption, Transport, WatchMode};
+use splay_report::CallProgress;
 use splay_scheduler::threads::ThreadId;
 
 use super::call::{Carrier, Common, Outgoing, encode_call};
@@ -24,6 +25,7 @@ use super::link::{self, Incoming, Outbound};
 use super::reply::{CORRUPTED, Style, failure, success};
 use super::retransmission;
 use super::rpcq_server::Servers;
+use super::unanswered;
 use crate::codec::benc::{self, Reader};
 use crate::codec::llenc;
 use crate::native;
@@ -338,6 +340,7 @@ impl Peer {
         cx.kinds.count_received(Kind::RPCQ_REPLY);
         let Some(call) = self.calls.borrow_mut().remove(&number) else { return };
         self.in_flight.set(self.in_flight.get().saturating_sub(1));
+        unanswered::end(cx, call.thread, CallProgress::Answered);
         cx.complete(call.thread, |stack| match (call.style, error, reply) {
             (Style::Ping, None, _) => {
                 let elapsed = cx.now().saturating_sub(call.started);

@@ -11,6 +11,7 @@ use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 use splay_drivers::driver::{SocketId, SocketOption, Transport, WatchMode};
 use splay_model::seed::SplitMix64;
+use splay_report::CallProgress;
 use splay_scheduler::threads::ThreadId;
 
 use super::abandoned::AbandonedCalls;
@@ -21,6 +22,7 @@ use super::link;
 use super::reply::{CORRUPTED, Style, failure, success};
 use super::retransmission::{self, RoundTrips};
 use super::small_map::SmallMap;
+use super::unanswered;
 use super::urpc_message::Message;
 use super::urpc_server::{ReceivedCalls, answer};
 pub(in crate::natives) use super::urpc_server::{serve_layers, stop_serving_layers};
@@ -209,6 +211,7 @@ impl Urpc {
         lost.sort_unstable_by_key(|call| call.0);
         for (_, thread, style) in lost {
             let error = "connection refused";
+            unanswered::end(cx, thread, CallProgress::Failed);
             cx.complete(thread, |stack| {
                 cx.trace_failed_call(thread, error);
                 failure(stack, style, error)
@@ -268,6 +271,7 @@ impl Urpc {
         };
         cx.count_reply(waiting.reply, waiting.to);
         self.round_trips.record(cx.pass_start().saturating_sub(waiting.sent));
+        unanswered::end(cx, waiting.thread, CallProgress::Answered);
         cx.complete(waiting.thread, |stack| match (waiting.style, message.error, message.call) {
             (Style::Ping, ..) => {
                 let elapsed = cx.now().saturating_sub(waiting.started);

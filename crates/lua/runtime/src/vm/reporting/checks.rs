@@ -4,6 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use rustc_hash::FxHashMap;
+use splay_report::CallProgress;
+
 use crate::host::{CheckKind, CheckReport, CheckStage, CoverageReport, Report};
 use crate::vm::Ctx;
 
@@ -51,6 +54,10 @@ pub(crate) struct CheckTotals {
     pub clients: RefCell<BTreeSet<u32>>,
     /// The comparison that each global check has reported last.
     pub comparisons: RefCell<BTreeMap<(CheckKind, String), CoverageReport>>,
+    /// An instance has declared a check of `splay.check`, so `functions` is kept up to date.
+    pub follows_calls: Cell<bool>,
+    /// By name of a remote function: the furthest that a call has got.
+    pub functions: RefCell<FxHashMap<Vec<u8>, CallProgress>>,
     /// The message of the last global violation.
     pub violation: RefCell<Option<String>>,
 }

@@ -21,6 +21,9 @@ use crate::vm::raw::stack::{Stack, State};
 /// Reads of results that are kept.
 const RESULT_READS: usize = 6;
 
+/// A condition returns as soon as it sees something wrong, and rarely compares more than two nodes at a time.
+const NODE_READS: usize = 3;
+
 /// A read of a whole table depends on its latest writes, up to this number. Earlier ones mostly lie behind these.
 const WRITES_OF_TABLE: usize = 4;
 
@@ -103,6 +106,8 @@ pub(super) struct Memory {
     file_locals: FxHashSet<usize>,
     /// Each with the activation of its reader.
     result_reads: VecDeque<(u32, ResultRead)>,
+    /// The positions of the nodes that global conditions have read last, each after the activation of its reader.
+    node_reads: VecDeque<(u32, u32)>,
     tables: FxHashMap<usize, TableRecord>,
 }
 
@@ -183,6 +188,26 @@ impl Memory {
         own.map(|(_, read)| read.clone()).collect()
     }
 
+    /// See [`super::Violation::nodes`].
+    pub fn nodes_read_by(&self, activation: u32) -> Vec<u32> {
+        self.node_reads.iter().filter(|(reader, _)| *reader == activation).map(|(_, node)| *node).collect()
+    }
+
+    /// Notes a condition's read of a field, if the table is one of the nodes that conditions get.
+    fn read_node(&mut self, point: Point, table: Slot, key: Slot) {
+        // SAFETY: both are operands.
+        let position = unsafe {
+            let table = table.table().filter(|_| matches!(key.bytes(), Some(b"state" | b"position")));
+            table.filter(|&table| !(*table).field(b"exposes").is_nil()).map(|node| (*node).field(b"position"))
+        };
+        let Some(position) = position.and_then(Slot::number) else { return };
+        self.node_reads.retain(|(_, node)| *node != position as u32);
+        if self.node_reads.len() == NODE_READS {
+            self.node_reads.pop_front();
+        }
+        self.node_reads.push_back((point.activation, position as u32));
+    }
+
     /// Follows one instruction. Of a library, only its uses of the program's tables count.
     pub fn follow(&mut self, flow: &mut DataFlow, point: Point, at: (State, Frame<'_>), code: Code) {
         let ((state, frame), is_program) = (at, code == Code::Program);
@@ -210,6 +235,9 @@ impl Memory {
                 self.read_field(reader, frame, table, key);
                 if is_program {
                     self.read_result(point, frame, table, key);
+                    if reader.is_check() {
+                        self.read_node(point, table, key);
+                    }
                 }
             }
             Some(Access::WriteField(table, key, value)) if code == Code::Parallel => {

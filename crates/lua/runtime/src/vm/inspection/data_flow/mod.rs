@@ -2,6 +2,7 @@
 //! writes it has read. A hook sees each instruction, and changes nothing in the Lua state, so the run stays the same.
 //! It is many times slower, and serves to explain one short run.
 
+mod effects;
 mod memory;
 mod source;
 mod texts;
@@ -20,6 +21,7 @@ use crate::host::InstanceNumber;
 use crate::vm::ctx::Ctx;
 use crate::vm::raw::layout::Frame;
 use crate::vm::raw::stack::State;
+pub use effects::{Effect, EffectKind};
 use memory::{Code, Memory};
 pub use source::SourceLine;
 
@@ -166,6 +168,8 @@ pub struct Violation {
     pub point: Point,
     /// The last reads of results in its activation, the latest last.
     pub results: Vec<ResultRead>,
+    /// The last few nodes that a global condition has looked at.
+    pub nodes: Vec<InstanceNumber>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -198,6 +202,7 @@ pub struct DataFlow {
     pub violations: Vec<Violation>,
     /// The points at which operations of histories have begun or ended.
     pub operations: Vec<Point>,
+    pub effects: Vec<Effect>,
     /// The names of the program's files, for [`SourceLine`].
     pub files: Vec<String>,
 }
@@ -255,7 +260,8 @@ impl Ctx {
                 && let Some(point) = memory.last
             {
                 let results = memory.results_read_by(point.activation);
-                tracer.flow.violations.push(Violation { name: name.to_owned(), point, results });
+                let nodes = memory.nodes_read_by(point.activation);
+                tracer.flow.violations.push(Violation { name: name.to_owned(), point, results, nodes });
             }
         });
     }

@@ -1,0 +1,102 @@
+//! Says what crashes have done to files: which bytes they lost, and what a node had saved last.
+
+use std::path::Path;
+use std::time::Duration;
+
+use splay_drivers::disk::{FileLoss, LostChange};
+use splay_drivers::driver::FileChange;
+use splay_runtime::vm::inspection::data_flow::{Effect, EffectKind, Trigger};
+
+use super::story::{Remark, Story};
+use super::trace::Trace;
+
+/// Only the latest losses get lines.
+const MAX_LOSSES: usize = 3;
+
+/// Longer data lose their beginning, which is usually a header.
+const MAX_SHOWN_BYTES: usize = 48;
+
+/// The number of recent assignments that are shown for a saved state.
+const MAX_SAVED_VALUES: usize = 3;
+
+/// One line for each loss. Nodes that lose the same bytes at the same time share a line.
+pub fn losses(trace: &Trace, until: Duration) -> Vec<Remark> {
+    let mut remarks: Vec<Remark> = Vec::new();
+    for (at, node, loss) in trace.losses.iter().filter(|(at, ..)| *at <= until) {
+        let text = loss_text(trace, *at, *node, loss);
+        match remarks.iter_mut().find(|other| other.at == *at && other.text == text) {
+            Some(same) => same.nodes.push(*node),
+            None => remarks.push(Remark { at: *at, nodes: vec![*node], text, is_conclusion: false }),
+        }
+    }
+    for remark in &mut remarks {
+        let nodes: Vec<String> = remark.nodes.iter().map(u32::to_string).collect();
+        let verb = if nodes.len() == 1 { "loses" } else { "lose" };
+        remark.text = format!("{} {verb} {}", nodes.join(", "), remark.text);
+    }
+    if remarks.len() > MAX_LOSSES {
+        let omitted = remarks.drain(..remarks.len() - MAX_LOSSES).len();
+        remarks[0].text += &format!("; earlier losses not shown: {omitted}");
+    }
+    remarks
+}
+
+fn loss_text(trace: &Trace, at: Duration, node: u32, FileLoss { file, change }: &FileLoss) -> String {
+    let name = file.display();
+    let range = |offset: u64, bytes: &[u8]| {
+        format!("bytes {} to {} of file `{name}`, {}", offset + 1, offset + bytes.len() as u64, quoted(bytes))
+    };
+    match change {
+        LostChange::Unflushed { offset, bytes } => format!("{}: never flushed", range(*offset, bytes)),
+        LostChange::Unsynced { offset, bytes } => {
+            let last = changes_before(trace, node, at).filter(|(_, _, name, _)| name == file).last();
+            let origin = match last {
+                Some((effect, FileChange::Write, ..)) => {
+                    let time = trace.event(effect.point.activation as usize).at.as_secs_f64();
+                    format!("last written at {time:.3} s{}, but ", trace.place_of(effect))
+                }
+                _ => String::new(),
+            };
+            format!("{}: {origin}not synced", range(*offset, bytes))
+        }
+        LostChange::Creation => format!("the new file `{name}`: not synced"),
+        LostChange::Rename { from } => {
+            format!("the renaming of `{}` to `{name}`: not synced", from.display())
+        }
+        LostChange::Erasure => format!("the removal or truncation of `{name}`: not synced"),
+    }
+}
+
+fn quoted(bytes: &[u8]) -> String {
+    let omitted = bytes.len().saturating_sub(MAX_SHOWN_BYTES);
+    format!("\"{}{}\"", if omitted > 0 { "…" } else { "" }, bytes[omitted..].escape_ascii())
+}
+
+/// A node's changes to its files up to a crash. The restart may follow within the same instant, and is left out.
+fn changes_before(
+    trace: &Trace,
+    node: u32,
+    crash: Duration,
+) -> impl Iterator<Item = (&Effect, FileChange, &Path, &[u8])> {
+    trace.flow.effects.iter().filter_map(move |effect| {
+        let EffectKind::File { change, name, tail } = &effect.kind else { return None };
+        let event = trace.event(effect.point.activation as usize);
+        let is_before = event.at < crash || event.at == crash && event.trigger != Trigger::Start(true);
+        (event.instance == node && is_before).then_some((effect, *change, name.as_path(), &tail[..]))
+    })
+}
+
+/// Adds a node's last write before it restarted, and the latest assignments that went into it.
+pub fn add_last_save(story: &mut Story, trace: &Trace, node: u32, restart: Duration) {
+    let writes = changes_before(trace, node, restart).filter(|(_, change, ..)| *change == FileChange::Write);
+    let Some((effect, _, name, bytes)) = writes.last() else { return };
+    let event = trace.event(effect.point.activation as usize);
+    let text =
+        format!("{node} writes {} to file `{}`{}", quoted(bytes), name.display(), trace.place_of(effect));
+    story.add_remark(event.at, node, text);
+    let reads = event.reads.iter().filter(|read| read.instruction <= effect.point.instruction);
+    let mut saved: Vec<u32> =
+        reads.map(|read| read.write).filter(|&write| trace.write(write).is_state).collect();
+    saved.sort_by_key(|&write| trace.write(write).point.instruction);
+    story.writes.extend(saved.iter().rev().take(MAX_SAVED_VALUES));
+}
