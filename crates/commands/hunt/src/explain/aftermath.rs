@@ -46,7 +46,7 @@ struct Search<'a> {
     until: Duration,
     /// Such as `dead[3] = nil`, for a node that has never changed the differing field.
     unset_field: Option<String>,
-    /// Such as `"a" missing`, for a set that lacks an element.
+    /// The element that a set lacks.
     missing: Option<String>,
     /// The kinds of messages that have changed the table of a checked variable, on any node.
     repairing_kinds: BTreeSet<(&'a str, bool)>,
@@ -79,7 +79,7 @@ impl Aftermath {
             found.difference.as_ref().map(|difference| &difference.path).filter(|path| !path.is_empty());
         let unset_field = path.map(|path| format!("{} = nil", field_name(path)));
         let element = found.difference.as_ref().and_then(|difference| difference.element.as_deref());
-        let missing = element.map(|element| format!("{} missing", Tree::read(element)));
+        let missing = element.map(|element| Tree::read(element).to_string());
         let unset_field = unset_field.filter(|_| !story.follows_update);
         let search =
             Search { trace, checked, objections, until: found.at, unset_field, missing, repairing_kinds };
@@ -205,7 +205,7 @@ impl<'a> Search<'a> {
             items.extend(of_field.first().map(|(item, _)| *item));
         }
         let field = objection.map_or(self.unset_field.as_ref(), |objection| objection.texts.first());
-        let field = self.missing.as_ref().or(field.filter(|text| text.contains(" = ")));
+        let field = field.filter(|text| text.contains(" = "));
         items.into_iter().zip(0..).map(|(item, rank)| self.attempt(item, rank, field)).collect()
     }
 
@@ -236,7 +236,13 @@ impl<'a> Search<'a> {
         let is_state =
             |write: &Write| write.is_state && !is_constant(trace, write) && !is_other_element(write);
         let last_of_state = trace.event(event).reads.iter().rfind(|read| is_state(trace.write(read.write)));
-        let obstacle = outermost.or(last_of_state).map(|read| read.write);
+        // Nothing at the receiver has kept out an element that the message didn't bring.
+        let is_without_element = self
+            .missing
+            .as_ref()
+            .zip(trace.received(event))
+            .is_some_and(|(element, message)| !Outline::of(&message.content.text).carries(element));
+        let obstacle = outermost.or(last_of_state).filter(|_| !is_without_element).map(|read| read.write);
 
         let mut deeds = Vec::new();
         let value = obstacle.and_then(|write| assignment_text(trace.write(write), true));
@@ -250,9 +256,10 @@ impl<'a> Search<'a> {
                 );
             }
         }
-        let note = match field {
-            Some(field) => format!(" leaves {field}"),
-            None => " repairs nothing".to_owned(),
+        let note = match (&self.missing, field) {
+            (Some(element), _) => format!(" leaves {element} missing"),
+            (None, Some(field)) => format!(" leaves {field}"),
+            (None, None) => " repairs nothing".to_owned(),
         };
         let note = if deeds.is_empty() { note } else { format!("{note} (it {})", deeds.join(" and ")) };
         Attempt { item, rank, note: Some(note), obstacle }
@@ -265,7 +272,7 @@ impl<'a> Search<'a> {
         let (item, _) = carriers.min_by_key(|(_, message)| message.arrives.is_none())?;
         // Amounts aren't unique, so a counter may well have applied this message.
         Some(match &self.missing {
-            Some(missing) => self.attempt(item, 0, Some(missing)),
+            Some(_) => self.attempt(item, 0, None),
             None => Attempt { item, rank: 0, note: None, obstacle: None },
         })
     }

@@ -61,7 +61,7 @@ pub fn story(rerun: &Rerun<'_>, trace: &Trace, found: &FoundViolation) -> Result
         if named_nodes.contains(&node) && events.all(|event| trace.event(event).instance != node) {
             let last = history.states[history.tried];
             let state = shortened(&tree_of(last).to_string(), MAX_MESSAGE_CHARS);
-            story.add_conclusion(last.at, node, &format!("exposes {state}"));
+            story.add_conclusion(last.at, node, format!("from here on, {node} exposes {state}"));
         }
     }
     Ok(Story { named_nodes, ..story })

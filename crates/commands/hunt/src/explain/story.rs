@@ -47,8 +47,7 @@ impl Story {
     }
 
     /// Says what stays true of a node until the violation.
-    pub fn add_conclusion(&mut self, at: Duration, node: u32, predicate: &str) {
-        let text = format!("from here on, {node} {predicate}");
+    pub fn add_conclusion(&mut self, at: Duration, node: u32, text: String) {
         self.remarks.push(Remark { at, nodes: vec![node], text, is_conclusion: true });
     }
 

@@ -86,6 +86,11 @@ fn updates_of<'a>(trace: &'a Trace, found: &FoundViolation) -> Vec<Update<'a>> {
     updates.into_values().collect()
 }
 
+/// How far a counter's value lies outside its range.
+fn error_of([value, least, most]: [i64; 3]) -> i64 {
+    value - value.max(least).min(most)
+}
+
 impl Replica<'_> {
     fn time_of(&self, effect: &Effect) -> Duration {
         self.trace.event(effect.point.activation as usize).at
@@ -166,10 +171,8 @@ impl Replica<'_> {
         let (trace, node, mut story) = (self.trace, self.node, Story::default());
         self.states.last()?.1.field(&self.field)?.integer()?;
         let timeline = self.timeline().filter(|_| !self.updates.is_empty())?;
-        let error_of = |[value, least, most]: [i64; 3]| value - value.max(least).min(most);
         let error = Some(error_of(timeline.last()?.1)).filter(|error| *error != 0)?;
-        let wrong = timeline.iter().rev().take_while(|(_, sums)| error_of(*sums).signum() == error.signum());
-        let since = wrong.last()?.0;
+        let since = self.wrong_since(&timeline, error)?;
         let steps = timeline.windows(2).map(|pair| (pair[1].0, pair[1].1[0] - pair[0].1[0]));
         let changes: BTreeMap<Duration, i64> = steps.filter(|(_, step)| *step != 0).collect();
         let first_after = |time: Duration| changes.keys().copied().find(|at| *at > time);
@@ -199,14 +202,28 @@ impl Replica<'_> {
             story.missed = Some((self.time_of(update.begin), update.value.to_string()));
         }
         let &(at, [value, least, most]) = timeline.iter().find(|(at, _)| *at == misstep.unwrap_or(since))?;
-        let (side, bound) = if error < 0 { ("below", least) } else { ("above", most) };
-        story.add_conclusion(
-            at,
-            node,
-            &format!("stays {side} the sum of the updates: it has {value} instead of {bound}"),
-        );
+        let text = if error < 0 {
+            format!("{node} has {value} when the updates add up to at least {least}, and never catches up")
+        } else {
+            format!("{node} has {value} when the updates add up to at most {most}, and never recovers")
+        };
+        story.add_conclusion(at, node, text);
         story.has_moved_on = first_after(shown.last().map_or(since, |last| *last)).is_some();
         Some(story)
+    }
+
+    /// When the counter went wrong for good, in the direction of its final error.
+    fn wrong_since(&self, timeline: &[(Duration, [i64; 3])], error: i64) -> Option<Duration> {
+        let is_wrong = |(_, sums): &&(Duration, [i64; 3])| error_of(*sums).signum() == error.signum();
+        let is_against_error = |step: i64| step.signum() == -error.signum();
+        let last_period = timeline.iter().rev().take_while(is_wrong).last()?.0;
+        if self.updates.iter().filter_map(|update| update.value.integer()).any(is_against_error) {
+            return Some(last_period);
+        }
+        // Lag can't cause an overshoot, but each update in flight hides it for a while. Only a step back really corrects it.
+        let correction = timeline.windows(2).rposition(|pair| is_against_error(pair[1].1[0] - pair[0].1[0]));
+        let overshoot = timeline[correction.map_or(0, |index| index + 1)..].iter().find(is_wrong)?.0;
+        Some(overshoot.min(last_period))
     }
 
     /// The update with which the counter fell behind. If it was only lagging then, one of the next few has the size of the error.
