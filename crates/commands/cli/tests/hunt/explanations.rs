@@ -506,5 +506,7 @@ fn a_failed_condition_shows_the_node_that_it_names() {
     let lines = explain(program, "", &["hello", "farewell"]);
     assert_has(&lines, "3 > 2  hello()", "known[3] = true");
     assert_has(&lines, "3 > 2  farewell()", "known[3] = nil");
+    assert!(!lines.concat().contains("> 1"), "{lines:#?}");
+    assert_has(&explain(program, "", &["hello", "rejoin+farewell"]), "3 > 2  rejoin()", "");
     assert_has(&explain(program, "", &[]), "from here on, 2 exposes {known = {}}", "");
 }

@@ -227,6 +227,7 @@ impl Walk<'_> {
     }
 
     fn add_story(&mut self, story: &Story) {
+        self.landmarks.extend(story.receipts.iter().map(|&event| (event, TO_LANDMARK)));
         for &write in &story.writes {
             let point = self.trace.write(write).point;
             self.add_write(write);

@@ -17,7 +17,7 @@ use super::exposed::{FieldChange, Tree};
 use super::lines::{MAX_MESSAGE_CHARS, value_text};
 use super::paths::{keys_of, overlap};
 use super::slice::Objection;
-use super::story::{Story, overwritten};
+use super::story::{Story, overwritten, simultaneous_receipt};
 use super::trace::{Rerun, Trace, end_of};
 use crate::monitor::FoundViolation;
 
@@ -52,6 +52,18 @@ pub fn story(rerun: &Rerun<'_>, trace: &Trace, found: &FoundViolation) -> Result
     let mut story =
         Story { objections: objected_changes(rerun, trace, found, &named_nodes)?, ..Story::default() };
     if found.kind == CheckKind::Converges {
+        // Setting any other node back to its start breaks a goal too, which doesn't make that node guilty.
+        let is_named = |objection: &Objection| {
+            objection.event().is_some_and(|event| named_nodes.contains(&trace.event(event).instance))
+        };
+        if story.objections.iter().any(is_named) {
+            story.objections.retain(is_named);
+        }
+        story.receipts = story
+            .objections
+            .iter()
+            .filter_map(|objection| simultaneous_receipt(trace, objection.event()?))
+            .collect();
         story.writes =
             story.objections.iter().filter_map(|objection| overwritten(trace, objection.write?)).collect();
     }

@@ -10,7 +10,7 @@ use splay_runtime::vm::inspection::data_flow::{Trigger, Write};
 
 use super::checked::variable_of;
 use super::slice::Objection;
-use super::trace::Trace;
+use super::trace::{EventId, Trace};
 
 /// The number of assignments that show what has happened to one key. The latest ones are kept.
 const MAX_STAGES: usize = 7;
@@ -31,6 +31,8 @@ pub struct Story {
     pub remarks: Vec<Remark>,
     /// Assignments that get a line, as indices of the flow's writes.
     pub writes: Vec<u32>,
+    /// Receipts that get a line even without assignments.
+    pub receipts: Vec<EventId>,
     /// The nodes that a failed condition names.
     pub named_nodes: BTreeSet<u32>,
     /// It follows one update of a set or counter. All the others look alike, so they mustn't fill the remaining lines.
@@ -81,4 +83,13 @@ pub fn overwritten(trace: &Trace, write: u32) -> Option<u32> {
             && write.point.instruction < later.point.instruction
     });
     earlier.max_by_key(|(write, _)| write.point.instruction).map(|(_, index)| index)
+}
+
+/// The previous message from the same sender, if it arrived at the same instant. Nothing has read its writes in between.
+pub fn simultaneous_receipt(trace: &Trace, event: EventId) -> Option<EventId> {
+    let (sender, own) = (trace.received(event)?.from, trace.event(event));
+    trace.last_events(own.instance, own.at).into_iter().find(|&other| {
+        trace.order(other) < trace.order(event)
+            && trace.received(other).is_some_and(|message| message.from == sender)
+    })
 }

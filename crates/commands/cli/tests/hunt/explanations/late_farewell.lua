@@ -4,6 +4,7 @@ local check, messages = require "splay.check", require "splay.messages"
 local known = {}
 
 function messages.on.hello(from) known[from.position] = true end
+function messages.on.rejoin(from) known[from.position] = "again" end
 function messages.on.farewell(from) known[from.position] = nil end
 
 check.expose(function() return { known = known } end)
@@ -18,8 +19,8 @@ events.run(function()
   if job.position ~= 3 then return end
   events.sleep(0.5)
   messages.send(job.nodes[1], "hello")
-  for _, kind in ipairs(arg) do
+  for _, kinds in ipairs(arg) do
     events.sleep(0.5)
-    messages.send(job.nodes[2], kind)
+    for kind in kinds:gmatch "%a+" do messages.send(job.nodes[2], kind) end
   end
 end)
