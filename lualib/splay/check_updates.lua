@@ -95,25 +95,25 @@ local function fault_of_set(ledger, value, is_due, position)
   if value ~= nil and type(value) ~= "table" then return "has " .. shown(value) .. ", not a set" end
   -- The runtime passes the same table again for as long as a node's state doesn't change.
   if value and ledger.complete[position] == value then return nil end
-  local has = is_due and {}
+  local has, elements = is_due and {}, ledger.elements
   for key, entry in pairs(value or {}) do
-    if type(entry) == "boolean" then
+    if entry == true or entry == false then
       entry = entry and key
     elseif type(key) ~= "number" then
       entry = key
     end
-    local element = entry and ledger.elements[entry]
+    local element = entry and elements[entry]
     if entry and not element then return "has " .. shown(entry) .. ", which nobody added", entry end
     if element and element.additions == 0 then
       return "has " .. shown(entry) .. ", although no addition of it took effect", entry
     end
     if has and entry then has[entry] = true end
-    if element then element.witness = element.witness or position end
+    if element and not element.witness then element.witness = position end
   end
   if not has then return nil end
   for _, entry in ipairs(ledger.order) do
-    local element = ledger.elements[entry]
-    if not has[entry] and element.removals == 0 and element.acknowledged > element.removed then
+    local element = not has[entry] and elements[entry]
+    if element and element.removals == 0 and element.acknowledged > element.removed then
       return "lacks " .. shown(entry) .. ", which was acknowledged", entry
     end
   end
@@ -140,8 +140,8 @@ end
 ---@return splay.check.ledger ledger
 function M.condition(sort, field)
   local fault_of = sort == "set" and fault_of_set or fault_of_counter
+  local path = field and step_to(field) or ""
   local function condition(ledger, nodes, is_due)
-    local path = field and step_to(field) or ""
     for _, node in ipairs(nodes) do
       local value = part_of(node, field)
       local fault, element = fault_of(ledger, value, is_due, node.position)

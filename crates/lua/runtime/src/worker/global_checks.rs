@@ -192,10 +192,13 @@ impl Worker {
         let states = &mut self.exposed.states;
         let place = states.binary_search_by_key(&slot.number, |entry| entry.0);
         let Some(instance) = instance else { return place.map(|index| states.remove(index)).is_ok() };
-        let state: ExposedState = instance.exposed_state().map(Rc::from);
+        let state = instance.exposed_state();
+        if place.is_ok_and(|index| states[index].1.as_deref() == state.as_deref()) {
+            return false;
+        }
+        let state: ExposedState = state.map(Rc::from);
         let is_nil = state.as_ref().is_none_or(|bytes| bytes.is_empty());
         let exposure = match place {
-            Ok(index) if states[index].1 == state => return false,
             Ok(index) => {
                 states[index].1.clone_from(&state);
                 Exposure::Changing

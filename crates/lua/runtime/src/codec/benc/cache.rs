@@ -8,12 +8,16 @@ use std::cmp::Ordering;
 
 use super::encode::{write_number, write_string};
 use crate::vm::raw::layout::{Slot, Table};
+use crate::vm::raw::prefetch::fetch_unaligned;
 
 /// Smaller tables are faster to encode than to compare.
 const MIN_SLOTS: usize = 32;
 
 /// Each splice moves the rest of the bytes, so beyond this many it's faster to start again.
 const MAX_SPLICES: usize = 256;
+
+/// Other nodes have pushed a table out of the CPU's cache since its last step, so the comparison prefetches this far ahead.
+const PREFETCH_BYTES: usize = 2048;
 
 /// A key and its value. The value is nil in a free slot.
 type Entry = (Slot, Slot);
@@ -53,6 +57,8 @@ impl TableCache {
         let is_list = cached.keys.is_empty()
             || (number(cached.keys.first()), number(cached.keys.last()))
                 == (Some(1.0), Some(cached.keys.len() as f64));
+        // With room for what follows, or the next byte would move the whole table.
+        out.reserve(cached.entries.bytes.len() + 64);
         out.push(if is_list { b'l' } else { b'd' });
         out.extend_from_slice(if is_list { &cached.values.bytes } else { &cached.entries.bytes });
         out.push(b'e');
@@ -143,6 +149,8 @@ impl CachedTable {
             }
         }
         for (old, node) in self.hash_part.iter_mut().zip(nodes) {
+            fetch_unaligned(std::ptr::from_ref(node).addr() + PREFETCH_BYTES, 1);
+            fetch_unaligned(std::ptr::from_ref(old).addr() + PREFETCH_BYTES, 1);
             let new = (node.key, node.value);
             if *old != new {
                 note(std::mem::replace(old, new), new)?;

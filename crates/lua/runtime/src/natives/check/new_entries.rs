@@ -59,7 +59,8 @@ impl NewEntries {
             ends.push(end);
             at = end;
         }
-        (self.previous, self.ends) = (table[..at].to_vec(), ends);
+        table[..at].clone_into(&mut self.previous);
+        self.ends = ends;
         gained.push(b'e');
         Some(gained)
     }
