@@ -217,13 +217,13 @@ fn repeating_command(args: &SubmitArgs, seed: u64) -> Vec<String> {
     words
 }
 
+const RESUBMIT_EXAMPLES: &str =
+    "Examples:\n  splay resubmit j3f0c9a1b2d4\n  splay resubmit j3f0c9a1b2d4 --wait";
+
 /// Rerun a job with the same program, files, options and seed.
 #[derive(Debug, Args)]
-#[command(after_help = format!(
-    "Examples:\n  splay resubmit j3f0c9a1b2d4\n  splay resubmit j3f0c9a1b2d4 --wait\n\n{}\n\n{}",
-    crate::testbed::STATUSES,
-    outcome::STATUSES
-))]
+#[command(after_help = RESUBMIT_EXAMPLES)]
+#[command(after_long_help = format!("{RESUBMIT_EXAMPLES}\n\n{}\n\n{}", crate::testbed::STATUSES, outcome::STATUSES))]
 pub struct ResubmitArgs {
     /// Job ID.
     #[arg(value_name = "JOB")]

@@ -29,6 +29,7 @@ messages, or crashes instances; use `splay hunt` for that.
 Results in runs/<app>/<time>-<id>/:
   explore.json       what was covered, and the violation
   found.schedule     the decisions that lead to it, for `splay sim --schedule`
+  found.rec          a recording of that run, for `splay replay`
   found.svg          the messages that caused it, as a space-time diagram
 
 Exit status:

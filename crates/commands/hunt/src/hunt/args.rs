@@ -51,6 +51,7 @@ cores or machines you use.
 Results in runs/<app>/<time>-<id>/:
   found.faults       the fewest faults that cause the violation, for `splay sim --faults`
   original.faults    the faults in the run that first found it, before shrinking
+  found.rec          a recording of the shrunken run, for `splay replay`
   found.html         the trace viewer for that run, opened at its explanation
   found.svg          the messages that caused the violation, as a space-time diagram
   hunt.json          search statistics, the state of each check, and the violation
@@ -81,7 +82,9 @@ Exit status:
 /// `--latency` is shared with `splay sim`, but without it a hunt varies the latency.
 fn describe_random_latency(latency: clap::Arg) -> clap::Arg {
     let correct = |help: Option<&clap::builder::StyledStr>| {
-        help.map(ToString::to_string).unwrap_or_default().replace("20ms]", "20ms], but usually random")
+        help.map(ToString::to_string)
+            .unwrap_or_default()
+            .replace("20ms]", "20ms]. Without it, most runs use random latencies")
     };
     let (short, long) = (correct(latency.get_help()), correct(latency.get_long_help()));
     latency.help(short).long_help(long)
@@ -127,7 +130,9 @@ pub struct HuntArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), conflicts_with = "churn")]
     #[arg(help_heading = "Faults", hide_short_help = true)]
     pub twins: Option<u32>,
-    /// Exclude instances (1-3) or a group (clients) from all faults, or from one kind (crash:1); repeatable.
+    /// Exclude instances (1-3) or a group (clients) from node faults, or from one kind (crash:1); repeatable.
+    ///
+    /// Network faults, such as partitions, still affect them.
     #[arg(long, value_name = "[KIND:]LIST", help_heading = "Faults")]
     #[arg(hide_short_help = true)]
     pub spare: Vec<Spare>,
