@@ -507,6 +507,25 @@ fn a_failed_condition_shows_the_node_that_it_names() {
     assert_has(&lines, "3 > 2  hello()", "known[3] = true");
     assert_has(&lines, "3 > 2  farewell()", "known[3] = nil");
     assert!(!lines.concat().contains("> 1"), "{lines:#?}");
-    assert_has(&explain(program, "", &["hello", "rejoin+farewell"]), "3 > 2  rejoin()", "");
+    assert_has(
+        &explain(program, "", &["hello", "rejoin+farewell"]),
+        "3 > 2  rejoin()",
+        r#"known[3] = "again""#,
+    );
     assert_has(&explain(program, "", &[]), "from here on, 2 exposes {known = {}}", "");
+}
+
+#[test]
+fn a_restart_shows_what_was_saved_and_restored() {
+    let lines = explain(include_str!("explanations/torn_checkpoint.lua"), "at 1s restart {1}", &[]);
+    assert_has(&lines, "timer of 1 (app.lua:16): account.balance = 20 (line 19)", "account.done = 3");
+    assert_has(&lines, "1 writes data ending in {balance = 20, done = 3} to file `account`", "");
+    assert_has(&lines, "1 starts again", "account = {balance = 20, done = 3}");
+}
+
+#[test]
+fn a_wrong_change_shows_when_its_guard_was_cleared() {
+    let lines = explain(include_str!("explanations/lifted_ban.lua"), "", &[]);
+    assert_has(&lines, "1 > 2  ban({}, 2) (app.lua:10): banned = {}", "");
+    assert!(!lines.concat().contains("reads shares[7]"), "{lines:#?}");
 }

@@ -231,8 +231,11 @@ impl<'a> Search<'a> {
         // A handler that never looks at the field has usually given up because of the last thing that it read.
         let outermost =
             self.checked_reads(event).min_by_key(|read| variable_of(trace.write(read.write)).len());
-        let is_other_element =
-            |write: &Write| self.missing.is_some() && self.checked.is_table_changed_by(write);
+        // The other entries of a table, such as other replicas' slots, aren't what keeps this one wrong.
+        let is_entry = |write: &Write| write.variable.as_ref().is_some_and(|name| name.ends_with(']'));
+        let is_other_element = |write: &Write| {
+            (self.missing.is_some() || is_entry(write)) && self.checked.is_table_changed_by(write)
+        };
         let is_state =
             |write: &Write| write.is_state && !is_constant(trace, write) && !is_other_element(write);
         let last_of_state = trace.event(event).reads.iter().rfind(|read| is_state(trace.write(read.write)));

@@ -53,6 +53,11 @@ impl Changes {
         for objection in &story.objections {
             self.add_objection(trace, objection);
         }
+        for write in story.restored.iter().map(|&write| trace.write(write)) {
+            if let Some(text) = assignment_text(write, true) {
+                self.add(write.point.activation as usize, &text);
+            }
+        }
         for write in story.writes.iter().map(|&write| trace.write(write)) {
             if let Some(line) = write.line {
                 self.sources.entry(write.point.activation as usize).or_insert(line);
@@ -109,7 +114,18 @@ impl Changes {
                 continue;
             }
             if let Some(text) = assignment_text(write, is_checked || self.follows_update) {
-                self.add(event, &text);
+                // One event can end a round of a loop and begin the next, whose values don't belong together.
+                let place = match write
+                    .line
+                    .zip(self.sources.get(&event))
+                    .filter(|_| self.follows_update && !is_start)
+                {
+                    Some((own, named)) if own.file == named.file && own.number != named.number => {
+                        format!(" (line {})", own.number)
+                    }
+                    _ => String::new(),
+                };
+                self.add(event, &format!("{text}{place}"));
                 if write.value == Value::Object && !text.ends_with('…') {
                     self.covered.push((event, keys));
                 }

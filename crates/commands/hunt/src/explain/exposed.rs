@@ -31,7 +31,8 @@ fn with_value<T>(bytes: &[u8], read: impl FnOnce(Value<'_>) -> T) -> Option<T> {
     Items::new(&list).ok()?.next_item().ok()?.map(read)
 }
 
-fn shown(bytes: &[u8]) -> String {
+/// A bencoded value as Lua writes it.
+pub fn shown(bytes: &[u8]) -> String {
     let mut text = String::new();
     with_value(bytes, |value| show_value(value, &mut text));
     text

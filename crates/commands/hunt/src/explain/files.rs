@@ -5,10 +5,15 @@ use std::time::Duration;
 
 use splay_drivers::disk::{FileLoss, LostChange};
 use splay_drivers::driver::FileChange;
+use splay_overlay_svg::svg::shortened;
+use splay_runtime::codec::benc::skip;
 use splay_runtime::vm::inspection::data_flow::{Effect, EffectKind, Trigger};
 
+use super::checked::variable_of;
+use super::exposed::shown;
+use super::lines::MAX_MESSAGE_CHARS;
 use super::story::{Remark, Story};
-use super::trace::Trace;
+use super::trace::{EventId, Trace};
 
 /// Only the latest losses get lines.
 const MAX_LOSSES: usize = 3;
@@ -86,17 +91,42 @@ fn changes_before(
     })
 }
 
-/// Adds a node's last write before it restarted, and the latest assignments that went into it.
-pub fn add_last_save(story: &mut Story, trace: &Trace, node: u32, restart: Duration) {
-    let writes = changes_before(trace, node, restart).filter(|(_, change, ..)| *change == FileChange::Write);
+/// Shows written bytes as a Lua value if they end in bencode. Lines before it, such as a journal's header, are left out.
+fn saved_text(bytes: &[u8]) -> String {
+    // A single letter can be bencode, but is more likely text.
+    let mut line_starts = (0..bytes.len().saturating_sub(1)).filter(|&at| at == 0 || bytes[at - 1] == b'\n');
+    let is_last_value = |&at: &usize| skip(&bytes[at..]).is_ok_and(|length| at + length == bytes.len());
+    let Some(start) = line_starts.find(is_last_value) else { return quoted(bytes) };
+    let value = shortened(&shown(&bytes[start..]), MAX_MESSAGE_CHARS);
+    if start == 0 { value } else { format!("data ending in {value}") }
+}
+
+/// Adds a node's last write before a restart, the latest assignments that went into it, and those variables' values afterwards.
+pub fn add_last_save(story: &mut Story, trace: &Trace, restart: EventId) {
+    let (node, at) = (trace.event(restart).instance, trace.event(restart).at);
+    let writes = changes_before(trace, node, at).filter(|(_, change, ..)| *change == FileChange::Write);
     let Some((effect, _, name, bytes)) = writes.last() else { return };
     let event = trace.event(effect.point.activation as usize);
     let text =
-        format!("{node} writes {} to file `{}`{}", quoted(bytes), name.display(), trace.place_of(effect));
+        format!("{node} writes {} to file `{}`{}", saved_text(bytes), name.display(), trace.place_of(effect));
     story.add_remark(event.at, node, text);
-    let reads = event.reads.iter().filter(|read| read.instruction <= effect.point.instruction);
+    // The effect's point is the program's call. A library encodes the data after that, on behalf of the same line.
+    let reads = event
+        .reads
+        .iter()
+        .filter(|read| read.instruction <= effect.point.instruction || read.line == effect.line);
     let mut saved: Vec<u32> =
         reads.map(|read| read.write).filter(|&write| trace.write(write).is_state).collect();
+    let of_restart = trace
+        .flow
+        .writes
+        .iter()
+        .zip(0u32..)
+        .filter(|(write, _)| write.is_state && write.point.activation as usize == restart);
+    for variable in saved.iter().rev().map(|&write| variable_of(trace.write(write))) {
+        let restored = of_restart.clone().filter(|(write, _)| variable.starts_with(&variable_of(write)));
+        story.restored.extend(restored.map(|(_, index)| index));
+    }
     saved.sort_by_key(|&write| trace.write(write).point.instruction);
     story.writes.extend(saved.iter().rev().take(MAX_SAVED_VALUES));
 }

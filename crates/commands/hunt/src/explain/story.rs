@@ -10,10 +10,14 @@ use splay_runtime::vm::inspection::data_flow::{Trigger, Write};
 
 use super::checked::variable_of;
 use super::slice::Objection;
+use super::subject::table_in;
 use super::trace::{EventId, Trace};
 
 /// The number of assignments that show what has happened to one key. The latest ones are kept.
 const MAX_STAGES: usize = 7;
+
+/// The number of other variables that are shown for a wrong change. The ones that were read last are kept.
+const MAX_GUARDS: usize = 2;
 
 /// A line that isn't a message or a timer.
 #[derive(Debug, Clone)]
@@ -31,6 +35,8 @@ pub struct Story {
     pub remarks: Vec<Remark>,
     /// Assignments that get a line, as indices of the flow's writes.
     pub writes: Vec<u32>,
+    /// A restart's assignments to the variables that its node had saved.
+    pub restored: Vec<u32>,
     /// Receipts that get a line even without assignments.
     pub receipts: Vec<EventId>,
     /// The nodes that a failed condition names.
@@ -71,6 +77,35 @@ impl Story {
         stages.sort_unstable();
         self.writes.extend(stages.iter().rev().take(MAX_STAGES).map(|(_, index)| index));
     }
+
+    /// Adds the last change of the other variables that a wrong write's event has read. They could have prevented the write, or
+    /// undone it, so reads after it count too.
+    pub fn add_guards(&mut self, trace: &Trace, wrong: u32) {
+        let wrong = trace.write(wrong);
+        let event = trace.event(wrong.point.activation as usize);
+        // The start has the reads of all code that no step has caused.
+        if matches!(event.trigger, Trigger::Start(_)) {
+            return;
+        }
+        let table = table_in(wrong.variable.as_deref().unwrap_or_default());
+        let guards = event
+            .reads
+            .iter()
+            .filter(|read| trace.write(read.write).is_state && table_in(trace.variable(read)) != table);
+        self.writes.extend(guards.rev().take(MAX_GUARDS).map(|read| last_change(trace, read.write)));
+    }
+}
+
+/// Goes back past the writes that have only replaced a table with an equal one.
+fn last_change(trace: &Trace, mut write: u32) -> u32 {
+    let contents = &trace.write(write).contents;
+    while contents.is_some()
+        && let Some(earlier) = overwritten(trace, write)
+        && trace.write(earlier).contents == *contents
+    {
+        write = earlier;
+    }
+    write
 }
 
 /// The write whose value a write has replaced.

@@ -130,6 +130,9 @@ impl Replica<'_> {
             });
             story.objections.extend(objections(trace, exposure, change.as_slice()));
         }
+        if let Some(write) = story.objections.first().and_then(|last_turn| last_turn.write) {
+            story.add_guards(trace, write);
+        }
         for update in self.updates.iter().rev().filter(|update| update.value == *element).take(MAX_TURNS) {
             self.add_update(&mut story, update, entry.clone());
             if turns.is_empty() {
@@ -176,7 +179,8 @@ impl Replica<'_> {
         let steps = timeline.windows(2).map(|pair| (pair[1].0, pair[1].1[0] - pair[0].1[0]));
         let changes: BTreeMap<Duration, i64> = steps.filter(|(_, step)| *step != 0).collect();
         let first_after = |time: Duration| changes.keys().copied().find(|at| *at > time);
-        let restart = last_restart(trace, node, self.until).map(|event| trace.event(event).at);
+        let start = last_restart(trace, node, self.until);
+        let restart = start.map(|event| trace.event(event).at);
 
         // Either the value has moved the wrong way, or it has failed to follow an update.
         let is_towards_error = |step: i64| step.signum() == error.signum();
@@ -189,8 +193,8 @@ impl Replica<'_> {
         let missed = self.missed_update(since, error).filter(|_| misstep.is_none());
         let mut shown: BTreeSet<Duration> = misstep.into_iter().collect();
         shown.extend(missed.and_then(|update| first_after(self.time_of(update.begin))));
-        if let Some(restart) = restart {
-            add_last_save(&mut story, trace, node, restart);
+        if let Some((start, restart)) = start.zip(restart) {
+            add_last_save(&mut story, trace, start);
             shown.extend(changes.range(..restart).next_back().map(|(at, _)| *at));
             shown.extend(first_after(restart));
         }
@@ -242,6 +246,7 @@ impl Replica<'_> {
         for objection in objections(trace, exposure, change.as_slice()) {
             if let Some(write) = objection.write.filter(|_| is_wrong) {
                 story.writes.extend(overwritten(trace, write));
+                story.add_guards(trace, write);
                 if let Some(key) =
                     trace.write(write).variable.as_deref().and_then(|name| keys_in(name).last())
                 {

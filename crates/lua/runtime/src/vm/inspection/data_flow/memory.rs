@@ -128,6 +128,12 @@ impl Reader<'_> {
         self.flow.activations[self.point.activation as usize].trigger == Trigger::Check
     }
 
+    /// Whether the value is data that another activation has written since the first start.
+    fn depends_on(&self, writer: &Writer, value: Slot) -> bool {
+        let activation = writer.point.activation;
+        activation != self.point.activation && Some(activation) != self.ignored && value.function().is_none()
+    }
+
     fn read(
         &mut self,
         writer: &mut Writer,
@@ -136,11 +142,7 @@ impl Reader<'_> {
         is_state: bool,
         name: impl FnOnce() -> Option<String>,
     ) {
-        let activation = writer.point.activation;
-        if activation == self.point.activation
-            || Some(activation) == self.ignored
-            || value.function().is_some()
-        {
+        if !self.depends_on(writer, value) {
             return;
         }
         let write = writer.write.unwrap_or_else(|| self.add_write(writer, value, is_state, name()));
@@ -410,7 +412,8 @@ impl Memory {
             return;
         };
         // SAFETY: both are operands.
-        if unsafe { frame.field(contents, key) }.identity() == value.identity() {
+        let old = unsafe { frame.field(contents, key) };
+        if old.identity() == value.identity() {
             return;
         }
         let record = self.tables.entry(table.address()).or_default();
@@ -420,7 +423,16 @@ impl Memory {
         let mut writer = reader.writer(value);
         // A reader of the whole table never sees the key of a removed entry, so it can only be named now.
         if value.is_nil() && record.has_lasting_name {
-            reader.add_write(&mut writer, value, true, field_name(record.name.as_deref(), key));
+            let name = field_name(record.name.as_deref(), key);
+            // The removed value matters even if nothing has had the time to read it.
+            if let Some(earlier) = record.fields.get_mut(&key.identity())
+                && earlier.write.is_none()
+                && earlier.value == old.identity()
+                && reader.depends_on(earlier, old)
+            {
+                reader.add_write(earlier, old, true, name.clone());
+            }
+            reader.add_write(&mut writer, value, true, name);
         }
         record.fields.insert(key.identity(), writer);
         self.name_inner(table, key, value);

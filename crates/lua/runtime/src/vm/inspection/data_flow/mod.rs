@@ -136,7 +136,7 @@ pub enum ReadKind {
     Table,
 }
 
-/// A change of a variable or field that another activation has read, or the removal of an entry from the state.
+/// A change of a variable or field that another activation has read or removed, or the removal of an entry from the state.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Write {
     pub point: Point,
