@@ -441,3 +441,16 @@ fn the_last_of_many_instances_is_not_charged_for_the_others() {
     let memory = |index: usize| summary["per_instance"][index]["usage"]["memory_bytes"].as_u64().unwrap();
     assert!(memory(299) < 2 * memory(0), "{} and {}", memory(0), memory(299));
 }
+
+#[test]
+fn a_name_fault_follows_its_node_through_late_starts_and_restarts() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+        events.run(function() events.sleep(2) if not socket.dns.toip('node-10-0-0-3') then print(job.position) end end)",
+    );
+    for start in ["join", "restart"] {
+        workspace.write("f", &format!("at 1s {start} {{1}}\nat 1.5s no names of {{1}}"));
+        let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n3", "--faults=f"])).ended(0);
+        assert_eq!(outcome.lines(), ["1"], "{start}");
+    }
+}

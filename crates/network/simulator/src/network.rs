@@ -55,7 +55,7 @@ use ports::{Ports, Side};
 pub use crate::model::LOOPBACK_LATENCY;
 pub(crate) use crate::model::NO_OWNER;
 use crate::model::flow_queue::{Completion, FlowQueues};
-use crate::model::{Delivery, ModelConfig, NetworkModel, is_modelled};
+use crate::model::{Delivery, ModelConfig, NetworkModel, is_modelled, node};
 use crate::observer::{ConnectionId, Observation, Packet};
 use crate::recording::{EntryKind, Recorder};
 use crate::time::{Time, nanoseconds};
@@ -304,7 +304,8 @@ impl Network {
         // A message that waits is observed when it arrives.
         let is_known = self.is_observed() && !self.holds_messages();
         let Some(recorder) = self.recorder.as_ref().filter(|_| is_known) else { return };
-        let (from, to) = (self.hosts.position(here), self.hosts.position(there));
+        // These owners stand for hosts. As instances, they may live elsewhere if the nodes have started out of order.
+        let (from, to) = (node(here), node(there));
         let Fate { arrives, faulted } = fate;
         let packet = Packet { left, from, to, arrives, faulted, connection, bytes };
         recorder.borrow_mut().observe(Observation::Packet(packet));

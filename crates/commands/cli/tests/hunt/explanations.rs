@@ -529,3 +529,15 @@ fn a_wrong_change_shows_when_its_guard_was_cleared() {
     assert_has(&lines, "1 > 2  ban({}, 2) (app.lua:10): banned = {}", "");
     assert!(!lines.concat().contains("reads shares[7]"), "{lines:#?}");
 }
+
+#[test]
+fn messages_keep_their_nodes_when_the_first_node_starts_last() {
+    let program =
+        "require 'splay.base' local messages, check = require 'splay.messages', require 'splay.check'
+        function messages.on.hello() check.unreachable('greeted') end
+        events.run(function()
+          events.sleep(2)
+          if job.position == 2 then messages.send(require('splay.nodes').in_job(1), 'hello') end
+        end)";
+    assert_has(&explain(program, "at 1s join {1}", &[]), "2 > 1  hello()", "");
+}

@@ -133,11 +133,11 @@ impl Network {
 
     /// Returns the extra delay of the name service, and whether it resolves names.
     pub(super) fn name_faults(&self, owner: Owner) -> (Time, bool) {
-        let (mut late, mut known) = (0, true);
+        let (mut late, mut known, position) = (0, true, self.position(owner));
         for fault in self.model.iter().flat_map(|model| model.faults()) {
             match fault {
-                Fault::SlowNames(nodes, by) if nodes.contains(node(owner)) => late += nanoseconds(*by),
-                Fault::NoNames(nodes) => known &= !nodes.contains(node(owner)),
+                Fault::SlowNames(nodes, by) if nodes.contains(position) => late += nanoseconds(*by),
+                Fault::NoNames(nodes) => known &= !nodes.contains(position),
                 _ => {}
             }
         }
