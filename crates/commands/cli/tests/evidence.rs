@@ -217,7 +217,8 @@ fn a_hunt_adds_up_the_evidence_and_keeps_the_gaps() {
     };
     assert!(hunt("kind=history", 0).contains("checks held: `it` (4 runs: "));
     assert!(hunt("kind=history reads=false", 5).contains("no read succeeded"));
-    assert!(hunt("kind=converges members=2", 0).contains("held, but most of the live nodes"));
+    let few = hunt("kind=converges members=2", 0);
+    assert!(few.contains("held, but most of the live nodes") && few.contains("(4 runs: "), "{few}");
 }
 
 #[test]
@@ -325,5 +326,36 @@ fn checks_see_every_change_to_a_large_state() {
     for seed in seeds(2) {
         splay(&workspace, &format!("sim app.lua --seed={seed}")).ended(0);
         assert_eq!(verdict(&workspace.summary()["checks"][0]), "held", "splay sim states.lua --seed={seed}");
+    }
+}
+
+#[test]
+fn the_evidence_shows_what_stopped_during_the_run() {
+    let simulate = |body: &str, faults: &str| {
+        let workspace = Workspace::with(&format!("{HEAD} {body}"));
+        workspace.write("f", faults);
+        splay(&workspace, "sim app.lua -n5 --for=9s --faults=f").ended(0).err
+    };
+    let ticking = "local tick = 0
+        check.expose(function() return tick end)
+        check.global('it', function() return true end)
+        check.always('own', function() return true end)
+        events.run(function()
+          while job.position < 3 or tick < 3 do events.sleep(1) tick = tick + 1 end
+        end)";
+    let history = "local h = check.history('it', 'register')
+        h:invoke('write', 1):ok() h:invoke('read'):ok(1) h:invoke('read'):info() h:invoke('read')";
+    for (body, faults, expected) in [
+        (ticking, "at 8s loss 1%", "`it` (on 5 of 5 live nodes, until 3 s)"),
+        (ticking, "at 1.5s crash {3..5}", "`own` (on 5 of 5 nodes, until 9 s; 3 nodes stopped early)"),
+        (
+            &format!("if job.position > 2 then return end {ticking}"),
+            "at 8s loss 1%",
+            "`it` held, but 3 of the 5 nodes never",
+        ),
+        (history, "at 8s loss 1%", "; 10 operations didn't succeed)"),
+    ] {
+        let err = simulate(body, faults);
+        assert!(err.contains(expected), "{expected}\n{err}");
     }
 }

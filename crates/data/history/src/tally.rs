@@ -12,6 +12,8 @@ pub struct Tally {
     /// Successful operations whose result depends on the object's state. A `cas` or a transaction can be a write as well.
     pub reads: u64,
     pub writes: u64,
+    /// Operations that have failed, have an unknown outcome or are still open.
+    pub unsuccessful: u64,
     /// For each kind of operation that was invoked, whether one has succeeded.
     has_succeeded: BTreeMap<&'static str, bool>,
     /// Unfinished operations, by client and number.
@@ -24,6 +26,7 @@ impl Tally {
         if let Phase::Invoke { name, arguments } = phase {
             if let Ok(kind) = model.accepts(name, arguments) {
                 self.has_succeeded.entry(kind.name()).or_default();
+                self.unsuccessful += 1;
                 self.open.insert((client, number), (kind, arguments.clone()));
             }
             return false;
@@ -43,6 +46,7 @@ impl Tally {
             _ => (kind.is_read(), !kind.is_read()),
         };
         self.has_succeeded.insert(kind.name(), true);
+        self.unsuccessful -= 1;
         self.reads += u64::from(is_read);
         self.writes += u64::from(is_write);
         is_read

@@ -15,6 +15,8 @@ pub struct Evidence {
     /// A history's successful operations.
     pub reads: Option<u64>,
     pub writes: Option<u64>,
+    /// Its other operations.
+    pub unsuccessful: Option<u64>,
     /// The acknowledged updates of a set or counter.
     pub updates: Option<u64>,
     /// The nodes that were compared, on which a local condition held, or whose operations succeeded.
@@ -23,6 +25,8 @@ pub struct Evidence {
     pub live_nodes: Option<u32>,
     /// Otherwise, all the nodes that ever started.
     pub started_nodes: Option<u32>,
+    /// For `check.always` in one run, how many of `nodes` a fault or churn has stopped for good.
+    pub stopped_nodes: Option<u32>,
     /// When evaluation ended, or when a history's last read succeeded.
     #[serde(rename = "until_seconds", serialize_with = "write_seconds", deserialize_with = "read_seconds")]
     pub until: Option<Duration>,
@@ -49,6 +53,8 @@ impl Evidence {
             runs: self.runs + other.runs,
             reads: sum(self.reads, other.reads),
             writes: sum(self.writes, other.writes),
+            unsuccessful: sum(self.unsuccessful, other.unsuccessful),
+            stopped_nodes: None,
             updates: sum(self.updates, other.updates),
             given: self.given.max(other.given),
             ..if (other.nodes, other.until, other.live_nodes) > (self.nodes, self.until, self.live_nodes) {
@@ -100,6 +106,13 @@ impl fmt::Display for Evidence {
         if self.runs > 1 {
             write!(f, "{} runs: ", self.runs)?;
         }
-        f.write_str(&parts.join(", "))
+        f.write_str(&parts.join(", "))?;
+        if let Some(count @ 1..) = self.unsuccessful {
+            write!(f, "; {} didn't succeed", counted(count, "operation"))?;
+        }
+        if let Some(count @ 1..) = self.stopped_nodes {
+            write!(f, "; {} stopped early", counted(count, "node"))?;
+        }
+        Ok(())
     }
 }

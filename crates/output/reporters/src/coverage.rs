@@ -22,6 +22,7 @@ struct Node {
     has_lost_main_thread: bool,
     /// It has ended because of its own error.
     has_failed: bool,
+    has_stopped_early: bool,
 }
 
 /// A check that the nodes take part in one by one: `check.always`, `check.eventually`, `check.reachable` or a history.
@@ -99,6 +100,7 @@ impl Coverage {
         self.live_nodes = self.live_nodes.saturating_sub(1);
         self.participation.add_usage(instance, usage);
         self.last_end = self.last_end.max(at);
+        self.node(instance).has_stopped_early = is_early;
         let has_failed = match reason {
             EndReason::Finished => self.node(instance).has_lost_thread,
             EndReason::Lost => false,
@@ -152,10 +154,14 @@ impl Coverage {
             CoverageReport::Compared { name, kind, nodes, live, lacks_most, updates } => {
                 let (evidence, is_partial) = self.compared.entry((name, kind)).or_default();
                 evidence.updates = updates;
-                // When the nodes finish one after another, the last comparison only has a single node.
+                // When the nodes finish one after another, the last comparison only has a single node. So the
+                // evidence keeps the full number, with the time until which that was true.
                 if !self.has_finished_node || Some(nodes) >= evidence.nodes {
                     (evidence.nodes, evidence.live_nodes, *is_partial) =
                         (Some(nodes), Some(live), lacks_most);
+                    evidence.until = None;
+                } else {
+                    evidence.until.get_or_insert(at);
                 }
             }
             CoverageReport::Suspended { name } => {
@@ -213,7 +219,10 @@ impl Coverage {
             None => gap_of_clients,
         };
         let (reads, writes) = (Some(tally.reads), Some(tally.writes));
-        Some((Evidence { reads, writes, until: *until, ..clients }, gap))
+        Some((
+            Evidence { reads, writes, unsuccessful: Some(tally.unsuccessful), until: *until, ..clients },
+            gap,
+        ))
     }
 
     fn of_global_check(&self, key: &(String, CheckKind)) -> Option<(Evidence, Option<ExplainedGap>)> {
@@ -226,7 +235,7 @@ impl Coverage {
             .failure(|node| node.has_failed || node.has_lost_main_thread && lacks_some)
             .or_else(|| (until < end).then(|| explained(Gap::StoppedEarly)))
             .or_else(|| lacks_most.then(|| explained(Gap::FewNodes)));
-        Some((Evidence { until: Some(until), ..evidence }, gap))
+        Some((Evidence { until: Some(until.min(evidence.until.unwrap_or(until))), ..evidence }, gap))
     }
 
     fn of_local_check(&self, key: &(String, CheckKind)) -> Option<(Evidence, Option<ExplainedGap>)> {
@@ -235,8 +244,13 @@ impl Coverage {
         let gap = self
             .failure(|node| node.has_failed)
             .or_else(|| has_stopped.then(|| explained(Gap::StoppedEarly)));
+        let stopped = nodes
+            .iter()
+            .filter_map(|&node| self.nodes.get(node as usize))
+            .filter(|node| node.has_stopped_early);
         let evidence = Evidence {
             nodes: Some(nodes.len() as u32),
+            stopped_nodes: (key.1 == CheckKind::Always).then(|| stopped.count() as u32),
             // The stored checks of a job don't say which nodes started.
             started_nodes: (self.started_nodes > 0).then_some(self.started_nodes),
             until: last_end.map(|(at, _)| at),
@@ -253,6 +267,9 @@ impl Coverage {
     fn absent_nodes(&self, key: &(String, CheckKind)) -> Option<ExplainedGap> {
         let absent = if key.1 == CheckKind::Verdict {
             self.participation.count_absent(&BTreeSet::from([self.verdict?.0]))
+        } else if let Some((evidence, _)) = self.compared.get(key) {
+            let gone = self.started_nodes.saturating_sub(evidence.live_nodes?);
+            self.participation.count_absent(&BTreeSet::new()).min(gone as usize)
         } else {
             let LocalCheck { nodes, clients, .. } = self.local.get(key)?;
             if 2 * nodes.len() < clients.len() {
@@ -267,7 +284,7 @@ impl Coverage {
         };
         let all = self.started_nodes as usize;
         let reason = format!(
-            "{absent} of the {all} nodes took no part in it, and never sent or never received a message"
+            "{absent} of the {all} nodes never took part, and never exchanged messages with the others"
         );
         (2 * absent > all).then_some((Gap::FewNodes, reason))
     }

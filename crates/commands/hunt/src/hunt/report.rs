@@ -329,7 +329,7 @@ impl<'a> HuntReport<'a> {
         after.moments.iter().for_each(|moment| print_status(moment));
         violation.explanation.iter().for_each(explain::print);
         let sizes = format!(
-            "{} to {} instances, {} to {} rules, {} to {} fault events, {} s to {} s",
+            "instances {} -> {}, rules {} -> {}, fault events {} -> {}, length {:.1} s -> {:.1} s",
             before.instances,
             after.instances,
             before.rules,

@@ -253,7 +253,12 @@ impl SearchStats {
                 || crate::unchecked::is_met_by_few(check)
         };
         for check in first.iter().filter(|check| is_complete && is_inherent(check)) {
-            self.checks.replace(check.clone());
+            // If the other runs have the same gap, their evidence counts too.
+            let is_same =
+                |all: &Check| (&all.name, all.kind, all.gap) == (&check.name, check.kind, check.gap);
+            if !self.checks.iter().any(is_same) || crate::unchecked::is_met_by_few(check) {
+                self.checks.replace(check.clone());
+            }
         }
     }
 
