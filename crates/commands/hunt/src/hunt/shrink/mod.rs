@@ -48,6 +48,9 @@ const EARLY_POINTS: [u32; 8] = [0, 1, 2, 3, 4, 6, 9, 14];
 
 const MAX_ROUNDS: u32 = 3;
 
+/// A run with this many fault events explains little, so it's worth all rounds if none of the events has been removed yet.
+const MANY_EVENTS: u32 = 100;
+
 /// Of up to this number of rules, each is tried alone and moved by these fractions of its duration.
 const MAX_MOVED_RULES: usize = 3;
 const SHIFTS: [f64; 8] = [-0.125, -0.25, -0.375, -0.5, -0.75, -1.0, 0.25, 0.5];
@@ -120,7 +123,9 @@ impl Shrinker<'_> {
             // A shortened fault may have no effect any more.
             case = self.remove_rules(case)?;
             case = self.move_alone(case)?;
-            if self.events <= 1 || (self.events, case.instances) == before {
+            // The next round tries other seeds, so it can succeed where this one has failed.
+            let is_unshrunk = self.events >= self.most_events.max(MANY_EVENTS);
+            if self.events <= 1 || (self.events, case.instances) == before && !is_unshrunk {
                 break;
             }
         }
