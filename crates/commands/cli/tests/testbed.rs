@@ -346,7 +346,7 @@ fn refusals_are_one_line_and_a_status() {
         "failed",
         "nothing is listening there",
         "than the one that was trusted",
-        "say --fingerprint ",
+        "pass --fingerprint ",
         "enough of it",
     ] {
         assert!(out.contains(expected), "{expected}: {outcome:#?}");

@@ -192,7 +192,7 @@ fn mistakes_are_shown_where_they_are() {
         ("from 5m join 10", 1, 9, "`to` and the end"),
         ("from 5m to 5m join 10", 1, 6, "ends before it starts"),
         ("at 1s set pop 5", 1, 11, "`max population` or `replacement ratio`"),
-        ("at 1s set replacement ratio 5", 1, 29, "a percentage"),
+        ("at 1s set replacement ratio 5", 1, 29, "in percent"),
         ("at 1s set repratio 101%", 1, 20, "at most 100%"),
         ("join 10", 1, 1, "`at TIME`"),
         ("from 0s to 1m const churn 5% per 0s", 1, 34, "after `per`"),
