@@ -348,3 +348,19 @@ fn faults_of_disks_warn_without_the_sandbox() {
         }
     }
 }
+
+#[test]
+fn shrinking_does_not_move_a_scripted_fault_to_a_spared_node() {
+    let workspace = Workspace::with(
+        "require 'splay.base' local check = require 'splay.check'
+        check.assume_no('pause:1-4', 'they keep the time')
+        events.run(function()
+          local start = misc.time()
+          events.sleep(2)
+          if misc.time() > start + 3 then check.unreachable('late') end
+        end)",
+    );
+    let command = workspace.splay(&["hunt", "app.lua", "-n5", "--faults=from 1s to 5s pause {5}"]);
+    Outcome::of(command).ended(1);
+    assert!(workspace.result("found.faults").contains("pause {5}"));
+}

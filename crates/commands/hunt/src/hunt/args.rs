@@ -82,9 +82,7 @@ Exit status:
 /// `--latency` is shared with `splay sim`, but without it a hunt varies the latency.
 fn describe_random_latency(latency: clap::Arg) -> clap::Arg {
     let correct = |help: Option<&clap::builder::StyledStr>| {
-        help.map(ToString::to_string)
-            .unwrap_or_default()
-            .replace("20ms]", "20ms], but usually random")
+        help.map(ToString::to_string).unwrap_or_default().replace("20ms]", "20ms], but usually random")
     };
     let (short, long) = (correct(latency.get_help()), correct(latency.get_long_help()));
     latency.help(short).long_help(long)

@@ -368,7 +368,10 @@ impl Shrinker<'_> {
         let is_allowed = |other: &TestCase| {
             let (generator, rules) =
                 (self.generator.for_run(other.instances, &other.script), &other.script.faults);
-            self.user_faults || generator.limits.allow(rules) && generator.keeps_quorums(rules)
+            // The user's own rules may exceed the limits, but only on the nodes that they name.
+            let is_unmoved = || other.script == without_nodes_above(&case.script, other.instances);
+            self.user_faults && is_unmoved()
+                || generator.limits.allow(rules) && generator.keeps_quorums(rules)
         };
         let candidates = candidates.filter(is_allowed).collect();
         let (case, better) = self.try_cases(case, candidates)?;
