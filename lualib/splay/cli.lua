@@ -60,7 +60,7 @@ local function unknown(name, defaults)
   for k, v in pairs(defaults) do known[#known + 1] = ("%s (%s)"):format(k, tostring(v)) end
   sort(known)
   local meant = likest(name, defaults)
-  error(("unknown parameter `%s`; %savailable: %s"):format(name,
+  error(("unknown parameter `%s`; %sthere are: %s"):format(name,
     meant and ("did you mean `%s`? "):format(meant) or "", concat(known, ", ")), 0)
 end
 
@@ -84,7 +84,7 @@ end
 --- cli.parameters({ period = 1, stay = false }, { "3", "50", "period=2" })
 ---   --> { period = 2, stay = false }
 --- cli.parameters({ period = 1 }, { "perriod=2" })
----   --> error unknown parameter `perriod`; did you mean `period`? available: period (1)
+---   --> error unknown parameter `perriod`; did you mean `period`? there are: period (1)
 --- ```
 ---
 --- Errors: raises an error if an argument isn't listed in `defaults` or its value has the wrong

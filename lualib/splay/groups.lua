@@ -25,7 +25,7 @@ local function check_name(name)
   local text = definition()
   if text == "" or ("," .. text):find("," .. name .. "=", 1, true) then return end
   local names = text:gsub("=[^,]*", ""):gsub(",", ", ")
-  error(("the job has no group `%s`; available: %s"):format(name, names), 3)
+  error(("the job has no group `%s`; there are: %s"):format(name, names), 3)
 end
 
 local function position_of(node)

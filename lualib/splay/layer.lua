@@ -623,7 +623,7 @@ local function check_setting(protocol, name, value, defaults)
     local known = { "name", defaults.members == nil and "members" or nil }
     for other in pairs(defaults) do known[#known + 1] = other end
     sort(known)
-    local text = "%s has no setting `%s`; available: %s"
+    local text = "%s has no setting `%s`; there are: %s"
     error(text:format(protocol, tostring(name), concat(known, ", ")), 4)
   elseif type(value) ~= type(default) and not (name == "over" and type(value) == "table") then
     local text = "setting `%s` of %s: %s expected, got %s"

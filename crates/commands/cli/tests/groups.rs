@@ -28,7 +28,7 @@ fn all_engines_have_the_same_members() {
             "clients 3: 3 4 5\n",
             "same\ttrue\n",
             "first\tseeds\ttrue\tattackers\t2\n",
-            "the job has no group `atackers`; available: seeds, attackers, clients\n",
+            "the job has no group `atackers`; there are: seeds, attackers, clients\n",
         ] {
             assert!(out.contains(line), "{line}: {out}");
         }

@@ -7,7 +7,7 @@ fn common_startup_errors_are_printed_once() {
     let workspace = Workspace::with("require('splay.cli').parameters { fanout = 2 }\nprint('never')");
     let outcome = workspace.run(5, &["--", "fanot=1"]).ended(1);
     let lines: Vec<&str> = outcome.err.lines().collect();
-    let expected = "splay: unknown parameter `fanot`; did you mean `fanout`? available: fanout (2)";
+    let expected = "splay: unknown parameter `fanot`; did you mean `fanout`? there are: fanout (2)";
     assert_eq!(lines[0], format!("{expected} (reported by all 5 instances)"));
     assert!(lines[1].starts_with("splay: 5 instances in ") && lines[1].ends_with(": 5 error"), "{outcome:?}");
     assert!(lines.len() == 3 && lines[2].starts_with("splay: results in "), "{outcome:?}");
