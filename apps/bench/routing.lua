@@ -83,7 +83,9 @@ local function measure_cost(p)
   local before = 0
   messages.every(COST_SECONDS, function()
     local sent, age = 0, misc.time() - job.started
-    for _, counts in pairs(messages.counts()) do sent = sent + counts.sent end
+    for kind, counts in pairs(messages.counts()) do
+      if kind ~= "(receipt)" and kind ~= "(repair)" then sent = sent + counts.sent end
+    end
     local is_measured = age > p.settle and age <= p.settle + p.during + COST_SECONDS / 2
     if is_measured and job.position > 1 then measure("cost", (sent - before) / COST_SECONDS) end
     before = sent

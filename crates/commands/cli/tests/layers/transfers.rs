@@ -92,3 +92,24 @@ fn a_transfer_fills_the_link_although_other_receivers_are_dead() {
 fn an_overflowing_queue_is_reported() {
     says(&Workspace::with(FAN), "sim app.lua -n2 --for=1s --bandwidth=1Mbps -- 40", 0, "64 MiB were queued");
 }
+
+#[test]
+fn a_payload_counts_as_one_message_whatever_its_size() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+        local layer = require('splay.layer').new 'sizes'
+        function layer.on.data() end
+        events.run(function()
+          for _, size in ipairs { 10, 2000, 50000, 300000, 2000 } do
+            layer.send(job.nodes[3 - job.position], 'data', ('x'):rep(size))
+            events.sleep(20)
+          end
+        end)",
+    );
+    for loss in ["0%", "5%"] {
+        splay(&workspace, &format!("sim app.lua -n2 --for=2m --seed=1 --loss={loss}")).ended(0);
+        let traffic = workspace.result("traffic.csv");
+        let rows = traffic.lines().filter_map(|line| line.split_once("(all),")?.1.split_once(','));
+        assert_eq!(rows.map(|(messages, _)| messages.parse::<u32>().unwrap()).sum::<u32>(), 10, "{traffic}");
+    }
+}

@@ -460,9 +460,15 @@ impl Ctx {
 
     /// Counts a datagram, or a piece of a stream, that has been sent.
     pub fn count_sent(&self, bytes: usize) {
+        self.count_traffic(1, bytes);
+    }
+
+    /// Adds to the totals of sent messages and bytes.
+    #[inline]
+    pub(crate) fn count_traffic(&self, messages: u32, bytes: usize) {
         add(&self.counters.sent_bytes, bytes as u64);
-        self.totals.activity.count_message(bytes);
-        self.add_traffic(None, 1, bytes);
+        self.totals.activity.count_messages(messages.into(), bytes);
+        self.add_traffic(None, messages.into(), bytes);
     }
 
     /// Resources that the instance has used so far.

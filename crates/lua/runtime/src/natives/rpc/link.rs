@@ -154,6 +154,11 @@ pub fn send_to(cx: &Ctx, socket: SocketId, kind: Kind, data: &[u8], to: SocketAd
 /// Sends a datagram.
 #[inline]
 pub fn try_send_to(cx: &Ctx, socket: SocketId, data: &[u8], to: SocketAddr) -> Result<(), String> {
+    send_uncounted(cx, socket, data, to).map(|()| cx.count_sent(data.len()))
+}
+
+#[inline]
+pub fn send_uncounted(cx: &Ctx, socket: SocketId, data: &[u8], to: SocketAddr) -> Result<(), String> {
     guard::may_send(cx, data.len()).map_err(|refused| refused.to_string())?;
     if !guard::drops_datagram(cx) {
         let mut sent = cx.driver().post_to(socket, data, to);
@@ -163,7 +168,6 @@ pub fn try_send_to(cx: &Ctx, socket: SocketId, data: &[u8], to: SocketAddr) -> R
         }
         sent.map_err(|error| text(&error))?;
     }
-    cx.count_sent(data.len());
     Ok(())
 }
 

@@ -71,10 +71,13 @@ fn with_sender<T>(cx: &Ctx, event: impl FnOnce(&mut Sender<Route>, Duration) -> 
             // A closed socket's identifier may belong to another one by now.
             Action::Send(..) if cx.mailbox.socket() != Some(socket) && !urpc::has_socket(cx, socket) => {}
             // A part that can't be sent is repaired like a lost one.
-            Action::Send(to, bytes, Purpose::FirstCopy) => drop(link::try_send_to(cx, socket, &bytes, to)),
-            Action::Send(to, bytes, Purpose::Repair) => link::send_to(cx, socket, Kind::REPAIR, &bytes, to),
-            Action::Send(to, bytes, Purpose::Poll) => link::send_to(cx, socket, Kind::RECEIPT, &bytes, to),
-            Action::Written(bytes) => cx.count_dequeued(kind, bytes, Dequeued::Written),
+            Action::Send(to, bytes, Purpose::FirstCopy) => send(cx, socket, None, &bytes, to),
+            Action::Send(to, bytes, Purpose::Repair) => send(cx, socket, Some(Kind::REPAIR), &bytes, to),
+            Action::Send(to, bytes, Purpose::Poll) => send(cx, socket, Some(Kind::RECEIPT), &bytes, to),
+            Action::Written(bytes) => {
+                cx.count_traffic(1, 0);
+                cx.count_dequeued(kind, bytes, Dequeued::Written);
+            }
             Action::Dropped(bytes) => cx.count_dequeued(kind, bytes, Dequeued::Dropped),
         }
     }
@@ -92,6 +95,17 @@ fn with_sender<T>(cx: &Ctx, event: impl FnOnce(&mut Sender<Route>, Duration) -> 
         cx.run_at(due, false, Box::new(ring));
     }
     result
+}
+
+/// Sends one of a transfer's datagrams. In the totals, a whole payload is one message, like a write to a stream. Otherwise a
+/// protocol's message complexity would seem to jump as soon as its messages outgrow a packet.
+fn send(cx: &Ctx, socket: SocketId, kind: Option<Kind>, bytes: &[u8], to: SocketAddr) {
+    if link::send_uncounted(cx, socket, bytes, to).is_ok() {
+        cx.count_traffic(0, bytes.len());
+        kind.into_iter().for_each(|kind| cx.count_kind(kind, bytes.len()));
+    } else if let Some(kind) = kind {
+        cx.kinds.count_dropped(kind);
+    }
 }
 
 fn read_sender<T>(cx: &Ctx, read: impl FnOnce(&Sender<Route>) -> Option<T>) -> Option<T> {
@@ -188,7 +202,7 @@ fn handle(cx: &Ctx, socket: SocketId, datagram: Datagram, from: SocketAddr) -> O
         }
         Body::Poll { header, number } => {
             let receipt = transfers.receiver.borrow_mut().on_poll(cx.now(), id, &localized(header), number);
-            link::send_to(cx, socket, Kind::RECEIPT, &receipt, from);
+            send(cx, socket, Some(Kind::RECEIPT), &receipt, from);
         }
         Body::Receipt { poll, first_missing, arrived } => {
             with_sender(cx, |sender, now| sender.on_receipt(now, id, poll, first_missing, arrived));

@@ -25,7 +25,7 @@ impl TrafficTable {
     fn add(&mut self, job: &Job, column: usize, messages: i64, bytes: usize) {
         let group = self.groups.as_ref().map_or(0, |groups| groups.number(job.position));
         match self.counts.get_mut(group).and_then(|row| row.get_mut(column)) {
-            Some(count) => *count = (count.0 + messages, count.1 + messages * bytes as i64),
+            Some(count) => *count = (count.0 + messages, count.1 + bytes as i64),
             None => self.add_first(job, column, messages, bytes),
         }
     }
@@ -37,7 +37,7 @@ impl TrafficTable {
         self.counts.resize(groups.sizes().count() + 1, Vec::new());
         let row = &mut self.counts[groups.number(job.position)];
         row.resize(column, (0, 0));
-        row.push((messages, messages * bytes as i64));
+        row.push((messages, bytes as i64));
     }
 
     pub(in crate::vm) fn take(&mut self, kinds: &KindTable) -> Vec<SentTraffic> {

@@ -249,8 +249,8 @@ impl WorkerActivity {
     }
 
     #[inline]
-    pub(crate) fn count_message(&self, bytes: usize) {
-        add(&self.messages, 1);
+    pub(crate) fn count_messages(&self, messages: u64, bytes: usize) {
+        add(&self.messages, messages);
         add(&self.sent_bytes, bytes as u64);
     }
 
