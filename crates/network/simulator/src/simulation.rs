@@ -50,6 +50,8 @@ pub struct Sample {
     pub live: usize,
     /// Counters of the network.
     pub network: Counters,
+    /// Messages as the instances count them. The network also counts each datagram of a layer's large payload.
+    pub messages: u64,
     /// Remote calls made (rpc, urpc, rpcq).
     pub calls: u64,
     /// The modelled CPU time of all instances.
@@ -354,6 +356,7 @@ impl Simulation {
             at: self.now(),
             live: self.live(),
             network: counters,
+            messages: self.worker.activity().load().messages,
             calls: self.worker.activity().load().calls,
             processor: self.worker.cpu_time(),
         }

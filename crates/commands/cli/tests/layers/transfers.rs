@@ -111,5 +111,8 @@ fn a_payload_counts_as_one_message_whatever_its_size() {
         let traffic = workspace.result("traffic.csv");
         let rows = traffic.lines().filter_map(|line| line.split_once("(all),")?.1.split_once(','));
         assert_eq!(rows.map(|(messages, _)| messages.parse::<u32>().unwrap()).sum::<u32>(), 10, "{traffic}");
+        let counters = workspace.result("counters.csv");
+        let counts = counters.lines().filter_map(|line| line.split(',').nth(2)?.parse::<u32>().ok());
+        assert_eq!(counts.sum::<u32>(), 10, "{counters}");
     }
 }

@@ -206,7 +206,7 @@ impl RunReporter {
         samples.iter().try_for_each(|sample| {
             let network = sample.network;
             let load =
-                WorkerLoad { messages: network.messages, sent_bytes: network.bytes, calls: sample.calls };
+                WorkerLoad { messages: sample.messages, sent_bytes: network.bytes, calls: sample.calls };
             let totals = Totals { load, drops: Some(network.drops), processor: sample.processor };
             self.counters.add(sample.at, sample.live, totals)
         })
@@ -255,7 +255,7 @@ impl RunReporter {
             virtual_seconds: rounded_seconds(sample.at),
             start_seconds: rounded_seconds(self.start_time),
             real_seconds: rounded_seconds(taken),
-            messages: sample.network.messages,
+            messages: sample.messages,
             message_bytes: sample.network.bytes,
             drops: sample.network.drops,
             calls: sample.calls,
@@ -268,7 +268,7 @@ impl RunReporter {
             duration_text(sample.at),
             taken.as_secs_f64(),
             self.start_time.as_secs_f64(),
-            sample.network.messages,
+            sample.messages,
             self.spec.seed,
             advice(self),
         );
