@@ -541,3 +541,21 @@ fn messages_keep_their_nodes_when_the_first_node_starts_last() {
         end)";
     assert_has(&explain(program, "at 1s join {1}", &[]), "2 > 1  hello()", "");
 }
+
+#[test]
+fn a_power_failure_names_the_changes_that_a_folder_has_lost() {
+    let program = "require 'splay.base'
+        local function put(name) local file = io.open(name, 'w') file:write('x') file:sync() file:close() end
+        events.run(function()
+          if io.open('mark') then
+            return io.open('a') and require('splay.check').unreachable('the old name is back')
+          end
+          put('a') put('b') put('mark')
+          os.rename('a', 'c') os.remove('b') io.open('d', 'w'):close()
+          events.sleep(9)
+        end)";
+    let lines = explain(program, "at 1s restart {1} silently", &[]);
+    for change in ["the renaming of `a` to `c`", "the removal or truncation of `b`", "the new file `d`"] {
+        assert_has(&lines, &format!("1 loses {change}"), "not synced");
+    }
+}
