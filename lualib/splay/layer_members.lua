@@ -236,8 +236,8 @@ end
 function M.draw(layer, count, among)
   local total, own, positions = arguments(layer)
   if has_nat() then positions = split_by_nat(layer._splay_members) end
-  local random = base.globals().math.random
-  local drawn = core.draw(total, own, positions, random, count, among or total, true)
+  -- Passing the program's `math.random` would give a simulated instance its own copy of `math`.
+  local drawn = core.draw(total, own, positions, nil, count, among or total, true)
   if type(drawn[1]) ~= "number" then return drawn end
   for i, position in ipairs(drawn) do drawn[i] = node_at(position) end
   return drawn

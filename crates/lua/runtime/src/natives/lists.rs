@@ -73,9 +73,14 @@ fn push_chosen(stack: Stack, index: i32, places: &[u32]) -> Result<(), NativeErr
     Ok(())
 }
 
-/// Returns a function for [`draw`] that uses `math.random`, or what stands in for it, at an index.
+/// Returns a function for [`draw`] that uses `math.random`, or what stands in for it, at an index. With nil, it uses the
+/// instance's generator directly.
 pub(super) fn drawing(stack: Stack, random: i32) -> impl FnMut(u32, u32) -> Result<u32, NativeError> {
-    let source = random::Source::of(stack, random);
+    let source = if stack.is_nil(random) {
+        random::Source::of_instance(stack.context(), stack)
+    } else {
+        random::Source::of(stack, random)
+    };
     move |from, bound| Ok(source.draw(stack, from as usize + 1, bound as usize)? as u32 - 1)
 }
 
