@@ -109,9 +109,9 @@ job.nodes = nil
 ---@type splay.Node?
 job.first = nil
 
---- Returns the live nodes if the job has churn, and the nodes in `job.nodes` otherwise. Calling
---- `job.nodes()` gives the same result. On a testbed, the list is updated about a second after an
---- instance exits, crashes or is moved, or after its machine becomes unavailable.
+--- Returns the job's live nodes, as `job.nodes()` does. In a simulation or a local run, only churn
+--- changes the list. On a testbed, it's also updated about a second after an instance exits,
+--- crashes or is moved, or after its machine becomes unavailable.
 ---
 --- `#job.get_live_nodes()  --> 3`
 ---@return splay.Node[]
@@ -221,7 +221,7 @@ view.status = nil
 view.state = nil
 
 --- Custom wording and styles for the trace viewer, such as sentences that describe status changes.
---- The trace viewer's reference page lists the keys.
+--- The manual's guide to debugging lists the keys.
 ---
 --- ```lua not run: the trace viewer reads it
 --- view.words = { story = { leader = "Node {n} leads term {term}." } }

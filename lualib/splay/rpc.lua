@@ -1,5 +1,5 @@
 --- Makes remote procedure calls over TCP, using one connection per call. Arguments and results can
---- be of any size.
+--- be up to 256 MiB.
 ---
 --- Since: 0.1
 
