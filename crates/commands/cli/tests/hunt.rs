@@ -94,7 +94,7 @@ fn a_hunt_without_a_violation_says_what_it_covered() {
     let words = ["hunt", "app.lua", "-n", "3", "--kinds", "duplicate", "--seeds", "4"];
     let outcome = Outcome::of(workspace.splay(&words)).ended(0);
     assert!(
-        outcome.err.contains("splay: covered: 3 instances; runs with duplicate 3; last new state"),
+        outcome.err.contains("splay: covered: 3 instances; runs with duplicate 3; coverage last grew"),
         "{outcome:?}"
     );
     let page = outcome.err.lines().find_map(|line| line.strip_prefix("splay: coverage: ")).expect("a path");

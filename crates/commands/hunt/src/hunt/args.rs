@@ -138,7 +138,7 @@ pub struct HuntArgs {
     #[arg(long, value_name = "KIND:N", help_heading = "Faults")]
     #[arg(hide_short_help = true)]
     pub at_most: Vec<MostNodes>,
-    /// Keep runs that reach new states in this folder, and start from them.
+    /// Keep the runs that add coverage in this folder, and start from them.
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, help_heading = "Search")]
     #[arg(hide_short_help = true)]
     pub corpus: Option<PathBuf>,

@@ -20,14 +20,14 @@ pub fn summary(stats: &SearchStats) -> String {
     let faults =
         if faults.is_empty() { "no faults".to_owned() } else { format!("runs with {}", faults.join(", ")) };
     let last = stats.growth.last().map_or(0, |(run, _)| *run);
-    let growth = if last > 0 { format!("; last new state in run {last}") } else { String::new() };
+    let growth = if last > 0 { format!("; coverage last grew in run {last}") } else { String::new() };
     format!("{sizes} instances; {faults}{growth}")
 }
 
 /// The page of a finished search.
 pub fn page(name: &str, stats: &SearchStats) -> String {
     let points = stats.growth.iter().map(|&(run, states)| Point::new(run as f64, states as f64));
-    let chart = Chart::curve("Distinct states reached", ["runs", "states"], points.collect());
+    let chart = Chart::curve("Kinds of injection point reached", ["runs", "kinds"], points.collect());
     let mut text = format!(
         "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>{name}</title>\n{STYLE}\n\
          <h1>What {} runs of {name} reached</h1>\n<p>If the curve is still rising, more runs may find more.</p>\n{}\n",

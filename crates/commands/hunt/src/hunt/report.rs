@@ -266,11 +266,11 @@ impl<'a> HuntReport<'a> {
     }
 
     fn print_summary(&self, unreached: &[&String], is_interrupted: bool) {
-        let SearchStats { runs, virtual_time, states, verdicts, .. } = &self.stats;
+        let SearchStats { runs, virtual_time, verdicts, .. } = &self.stats;
         let seconds = virtual_time.as_secs_f64();
-        let verdicts = if *verdicts > 0 { format!(", {verdicts} verdicts") } else { String::new() };
+        let verdicts = if *verdicts > 0 { format!(" ({verdicts} with a verdict)") } else { String::new() };
         let runs = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
-        let done = format!("{runs}, {seconds:.0} s of virtual time, {} states{verdicts}", states.len());
+        let done = format!("{runs}{verdicts}, {seconds:.0} s of virtual time");
         for name in unreached {
             print_status(&format!("violated: {name}: never reached in any run"));
         }

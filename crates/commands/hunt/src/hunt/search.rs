@@ -36,7 +36,7 @@ pub struct Search<'a> {
 pub struct SearchStats {
     pub runs: u64,
     pub virtual_time: Duration,
-    /// The kinds of injection points that the runs reached. Reports call them states.
+    /// The kinds of injection points that the runs reached. `hunt.json` calls them states.
     pub states: BTreeSet<PointKind>,
     /// The checks of all runs together.
     pub checks: Checks,
@@ -270,10 +270,9 @@ impl SearchStats {
 
     fn line(&self, taken: Duration) -> String {
         format!(
-            "{} runs, {:.0} s of virtual time, {} states, {:.1} runs/s",
+            "{} runs, {:.0} s of virtual time, {:.1} runs/s",
             self.runs,
             self.virtual_time.as_secs_f64(),
-            self.states.len(),
             self.runs as f64 / taken.as_secs_f64().max(1e-6)
         )
     }
