@@ -51,6 +51,8 @@ Results are kept in runs/<app>/<time>-<id>/, and runs/<app>/latest points to the
   instances/<n>.log  each instance's output, timestamped in seconds since the start
   events.jsonl       all events, one JSON object per line
   summary.json, summary.txt  how each instance exited: CPU, memory, bytes, remote calls
+  samples.csv        the values that instances recorded with splay.measure, if any
+  counters.csv, traffic.csv  messages and bytes over time, in total and by kind
   hosts.json         each machine's CPU, kernel and file system
   machines.csv       with --on: each instance's machine and address
   view.json          the views that instances exposed (see `splay plot --help`), if any
