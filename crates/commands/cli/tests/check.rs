@@ -79,7 +79,7 @@ fn findings_as_json() {
         serde_json::json!({
             "file": "stale_index.lua", "line": 3, "column": 7, "level": "warning", "code": "stale-index",
             "message": "the index `#queue` is read before `table.remove` makes the table shorter",
-            "hint": "first `local value = table.remove(...)`, then assign it",
+            "hint": "write `local value = table.remove(...)` first, then assign it",
             "source": "queue[#queue + 1] = table.remove(queue, 1)",
         })
     );

@@ -46,7 +46,7 @@ impl Visitor for Seeker<'_> {
             self.findings.push(Finding::new(
                 stat.at,
                 FindingKind::BusyLoop,
-                "nothing in this loop waits or leaves it: no other thread ever runs meanwhile",
+                "this loop never waits or exits, so no other thread can run",
                 "call `events.sleep` or `events.yield` in it, or wait for an event",
             ));
         }

@@ -97,11 +97,11 @@ impl Seeker<'_> {
             return;
         }
         let hint = if self.view.facts.local_names.contains(name) {
-            Some(format!("`{name}` is a local: a remote function has to be global"))
+            Some(format!("`{name}` is local, but a remote function must be global"))
         } else {
             most_similar(name, self.view.program.globals()).map(|name| format!("did you mean `{name}`?"))
         };
-        let message = format!("no function `{name}` in this file, nor in those it requires");
+        let message = format!("no function `{name}` in this file or the modules it requires");
         self.findings.push(Finding::with_optional_hint(named.at, FindingKind::UnknownRemote, message, hint));
     }
 }

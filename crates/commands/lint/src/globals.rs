@@ -61,7 +61,7 @@ fn undefined(view: &View<'_>, findings: &mut Vec<Finding>) {
                 did_you_mean(name, view.runtime.globals.iter().map(String::as_str).chain(own_variables(view)))
             }),
         };
-        let message = format!("the global `{name}` is read and never assigned: it is nil");
+        let message = format!("the global `{name}` is never assigned, so it's always nil");
         let may_be_optional = view.facts.tested.contains(name) && !PYTHON_CONSTANTS.contains(&name.as_str());
         let finding = Finding::with_optional_hint(*at, FindingKind::UndefinedGlobal, message, hint);
         findings.push(if may_be_optional { finding.suspicious() } else { finding });
@@ -96,7 +96,7 @@ fn accidental(view: &View<'_>, findings: &mut Vec<Finding>) {
             findings.push(Finding::new(assigned.at, FindingKind::MisspeltGlobal, message, hint));
             continue;
         }
-        let message = format!("`{name}` is a global that only functions assign");
+        let message = format!("`{name}` is a global, but it's only assigned inside functions");
         let hint = format!("write `local {name}`, or give it a value at the top level of the file");
         findings.push(Finding::new(assigned.at, FindingKind::AccidentalGlobal, message, hint));
     }

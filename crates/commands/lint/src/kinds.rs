@@ -38,7 +38,7 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
         findings.push(Finding::with_optional_hint(
             *at,
             FindingKind::UnknownKind,
-            format!("no handler `on.{kind}` in this file, nor in those it requires"),
+            format!("no handler `on.{kind}` in this file or the modules it requires"),
             most_similar(kind, handled.iter().copied()).map(|kind| format!("did you mean `{kind}`?")),
         ));
     }

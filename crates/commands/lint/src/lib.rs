@@ -102,19 +102,19 @@ macro_rules! codes {
 }
 
 codes! {
-    Syntax "syntax" Error "what the runtime cannot compile";
-    UndefinedGlobal "undefined-global" Warning "a global that is read and never assigned";
-    AccidentalGlobal "accidental-global" Note "a global that only a function assigns: a `local` forgotten";
+    Syntax "syntax" Error "code that doesn't compile";
+    UndefinedGlobal "undefined-global" Warning "a global that is read but never assigned";
+    AccidentalGlobal "accidental-global" Note "a global that is only assigned in functions: a missing `local`";
     MisspeltGlobal "misspelt-global" Warning "an assignment above the `local` that it was meant for";
     UnknownModule "unknown-module" Warning "a module that `require` does not find";
     UnknownMember "unknown-member" Warning "a name that a library does not have";
     Blocks "blocks" Warning "a shell's `sleep`, which blocks every instance on the worker";
     BusyLoop "busy-loop" Warning "a loop that waits without letting other threads run";
     TornUpdate "torn-update" Warning "a value read before a wait and written after it";
-    StaleIndex "stale-index" Warning "`t[#t + 1] = table.remove(t)`: the index is from before";
+    StaleIndex "stale-index" Warning "`t[#t + 1] = table.remove(t)`: the index is computed too early";
     NoEventsRun "no-events-run" Warning "threads, handlers or servers in a program without `events.run`";
     WaitOutside "wait-outside" Warning "`events.sleep` and the like in the main chunk, outside of all threads";
-    UnknownRemote "unknown-remote" Warning "a remote call of a function that no file defines or serves";
+    UnknownRemote "unknown-remote" Warning "a remote call to a function that no file defines or serves";
     UnknownKind "unknown-kind" Warning "a message of a kind that no file has a handler for";
     UnknownEvent "unknown-event" Warning "`events.wait` with a number of seconds instead of an event";
     AfterEventsRun "after-events-run" Warning "code below `events.run` that runs too late, or never";
@@ -124,8 +124,8 @@ codes! {
     ListIndex "list-index" Warning "a list index that is 0 or negative";
     NotAList "not-a-list" Warning "`#`, `ipairs` and the like on a dict or set";
     WrongKey "wrong-key" Warning "a lookup with a key that the table can't contain";
-    UnknownField "unknown-field" Warning "a field that is read and never set";
-    ForLoop "for-loop" Warning "a loop that can't run, or that assigns to its own variable in vain";
+    UnknownField "unknown-field" Warning "a field that is read but never set";
+    ForLoop "for-loop" Warning "a loop that can't run, or a useless assignment to its variable";
     Arguments "arguments" Warning "arguments that don't fit the function";
     CallResult "call-result" Warning "a result that doesn't exist, or one that is thrown away";
     Shadowed "shadowed" Suspicious "an unused `local` that hides another variable";

@@ -25,7 +25,7 @@ pub fn replace(source: &str) -> (String, Vec<Finding>) {
         if operator.is_of_bits {
             let column = source[..operator.offset].chars().rev().take_while(|c| *c != '\n').count() + 1;
             let at = Position { line: operator.line(source.as_bytes()), column };
-            let hint = "use `2 ^ n` and `%` up to 53 bits, or the library `bit` if 32 bits are meant";
+            let hint = "use `2 ^ n` and `%` up to 53 bits, or the `bit` library if you want 32 bits";
             findings.push(Finding::new(at, FindingKind::BitOperator, BIT_OPERATOR, hint));
         }
     }

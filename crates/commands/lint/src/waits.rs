@@ -219,10 +219,10 @@ impl Seeker<'_> {
             measure.expr(key);
             if let (Some(table), Some(call)) = (measure.shown(self.view), waits) {
                 let message = format!(
-                    "the index `#{table}` is read before `{call}` is called, which may wait: an entry that \
-                     another thread adds during the wait is overwritten"
+                    "the index `#{table}` is read before the call to `{call}`, which may wait, so an entry that another thread \
+                     adds in the meantime is overwritten"
                 );
-                let hint = format!("first `local value = {call}(...)`, then assign it");
+                let hint = format!("write `local value = {call}(...)` first, then assign it");
                 self.findings.push(Finding::new(target.at, FindingKind::TornUpdate, message, hint));
                 return;
             }
@@ -232,7 +232,7 @@ impl Seeker<'_> {
                     target.at,
                     FindingKind::StaleIndex,
                     format!("the index `#{shown}` is read before `table.remove` makes the table shorter"),
-                    "first `local value = table.remove(...)`, then assign it",
+                    "write `local value = table.remove(...)` first, then assign it",
                 ));
                 return;
             }
@@ -244,10 +244,10 @@ impl Seeker<'_> {
                 target.at,
                 FindingKind::TornUpdate,
                 format!(
-                    "`{shown}` is read before `{call}` is called, which may wait: a change by another thread \
-                     during the wait is lost"
+                    "`{shown}` is read before the call to `{call}`, which may wait, so a change that another thread makes \
+                     in the meantime is lost"
                 ),
-                format!("first `local value = {call}(...)`, then use it"),
+                format!("write `local value = {call}(...)` first, then use it"),
             ));
         }
     }
