@@ -105,7 +105,10 @@ fn each_order_has_its_own_files() {
     let workspace = Workspace::with(NOTES);
     for option in ["--jobs=1", "--jobs=3", "--sandbox"] {
         let outcome = explore(&workspace, &["-n", "4", "--for", "1s", option]).ended(0);
-        assert!(outcome.err.contains("is covered, in 6 runs"), "three notes have six orders: {outcome:?}");
+        assert!(
+            outcome.err.contains("covered every ordering of messages and timers within 1s in 6 runs"),
+            "three notes have six orders: {outcome:?}"
+        );
     }
     assert!(explore(&workspace, &["-n", "4", "--", "423"]).ended(1).err.contains("violated: order: 423"));
 }

@@ -290,7 +290,7 @@ fn a_corpus_finds_an_old_mistake_at_once() {
     workspace.write("kept/x.faults", "at 1s crash {2}\n");
     let words = ["hunt", "app.lua", "-n", "3", "--corpus", "kept"];
     let outcome = Outcome::of(workspace.splay(&words)).ended(4);
-    assert!(outcome.err.contains("x.faults:1: a run of a corpus begins with"), "{outcome:?}");
+    assert!(outcome.err.contains("x.faults:1: a corpus file must begin with"), "{outcome:?}");
 }
 
 #[test]

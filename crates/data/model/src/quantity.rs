@@ -4,6 +4,7 @@
 pub mod fields;
 mod rates;
 
+use std::fmt::Display;
 use std::time::Duration;
 
 pub use rates::rate;
@@ -131,6 +132,12 @@ pub fn size_text(bytes: u64) -> String {
     format!("{value:.1} {}", UNITS[unit])
 }
 
+/// Formats a count with a noun whose plural ends in `s`: `1 run`, `2 runs`.
+pub fn counted(count: impl Display, noun: &str) -> String {
+    let count = count.to_string();
+    if count == "1" { format!("1 {noun}") } else { format!("{count} {noun}s") }
+}
+
 /// Formats a size and the limit that it exceeds: rounded, or in bytes if both would look the same.
 pub fn size_and_limit_text(bytes: u64, limit: u64) -> (String, String) {
     match (size_text(bytes), size_text(limit)) {
@@ -180,6 +187,11 @@ pub fn share_text(share: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_one_is_singular() {
+        assert_eq!([0, 1, 21].map(|count| counted(count, "run")), ["0 runs", "1 run", "21 runs"]);
+    }
 
     #[test]
     fn durations() {

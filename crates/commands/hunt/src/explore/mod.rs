@@ -27,7 +27,7 @@ use splay_engines::sim::fork::leave;
 use splay_engines::sim::options;
 use splay_engines::sim::saved_failure::{self, SCHEDULE};
 use splay_engines::spec::{RELEASE, RunSpec};
-use splay_model::quantity::duration_text;
+use splay_model::quantity::{counted, duration_text};
 use splay_report::checks::Checks;
 use splay_report::event::rounded_seconds;
 use splay_reporters::progress;
@@ -134,7 +134,7 @@ fn watch(args: &ExploreArgs, shared: &Shared, searcher: Pid) -> Result<End, Fail
             Ok(Some((_, status))) if status.exit_status() == Some(0) => break End::Done,
             _ => {
                 return Err(Failure::System {
-                    action: "explore",
+                    action: "finish the exploration",
                     source: io::Error::other("its process crashed"),
                 });
             }
@@ -149,7 +149,7 @@ fn watch(args: &ExploreArgs, shared: &Shared, searcher: Pid) -> Result<End, Fail
         if let Some(bar) = &bar {
             let (runs, depth) = (shared.runs.load(SeqCst), shared.depth.load(SeqCst));
             let rate = runs as f64 / begun.elapsed().as_secs_f64().max(1e-3);
-            bar.set_message(format!("{runs} runs, {rate:.0} runs/s, now the first {depth} decisions"));
+            bar.set_message(format!("{}, {rate:.0} runs/s, depth {depth}", counted(runs, "run")));
             bar.tick();
         }
         std::thread::sleep(PROGRESS_INTERVAL);
@@ -182,7 +182,7 @@ impl Violation {
         let Some(Explained { found, explanation, picture }) = explain(&again, program, args.judgement())?
         else {
             return Err(Failure::System {
-                action: "explore",
+                action: "finish the exploration",
                 source: io::Error::other("a violation could not be reproduced"),
             });
         };
@@ -241,20 +241,24 @@ fn report(
         let text = format!("{}\n", serde_json::to_string_pretty(&all).expect("plain data has a JSON form"));
         return io::stdout().write_all(text.as_bytes()).map_err(Failure::Output);
     }
-    let limit = duration_text(args.time_limit);
+    let (limit, runs) = (duration_text(args.time_limit), counted(runs, "run"));
     print_status(&match (is_whole, covered) {
-        _ if violation.is_some() => format!("{runs} runs"),
-        (true, _) => format!("every order of messages and timers within {limit} is covered, in {runs} runs"),
-        (false, 0) => format!("{runs} runs; not even the first decisions are covered"),
-        (false, depth) => format!("every order of the first {depth} decisions is covered; {runs} runs"),
+        _ if violation.is_some() => runs,
+        (true, _) => format!("covered every ordering of messages and timers within {limit} in {runs}"),
+        (false, 0) => format!("stopped after {runs}, before covering the first decisions"),
+        (false, 1) => format!("covered every choice for the first decision in {runs}"),
+        (false, depth) => format!("covered every ordering of the first {depth} decisions in {runs}"),
     });
     if states > 0 && violation.is_none() {
-        print_status(&format!("{states} states; states with equal exposed values were explored once"));
+        print_status(&format!(
+            "{}; states with equal exposed values were explored once",
+            counted(states, "state")
+        ));
     }
     let Some(Violation { found, decisions, explanation, picture, command_line }) = violation else {
         let reason = match end {
             End::Done => "",
-            End::BudgetSpent => " (--budget was spent)",
+            End::BudgetSpent => " (--budget ran out)",
             End::Interrupted => " (interrupted)",
         };
         print_status(&format!("no violation{reason}"));
@@ -262,7 +266,9 @@ fn report(
             print_status(&line);
         }
         if !is_whole {
-            print_status("not covered: later decisions in another order than that of sending");
+            print_status(
+                "not covered: other orderings of later messages, which arrived in the order they were sent",
+            );
         }
         if let Some(reason) = unchecked::reason(checks) {
             print_status(&reason);
@@ -272,6 +278,10 @@ fn report(
     print_status(&format!("violated: {}: {}", found.name, found.message));
     explain::print(explanation);
     print_status(&format!("picture: {}", picture.display()));
-    print_status(&format!("after {decisions} decisions; to see it again: {}", shell_line(command_line)));
+    print_status(&format!(
+        "after {}; to see it again: {}",
+        counted(decisions, "decision"),
+        shell_line(command_line)
+    ));
     Ok(())
 }

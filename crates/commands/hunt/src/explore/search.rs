@@ -69,7 +69,7 @@ impl Exploration {
                 None => leave(self.try_all(depth)),
                 Some(copy) if !wait(copy) => {
                     return Err(Failure::System {
-                        action: "explore",
+                        action: "finish the exploration",
                         source: io::Error::other("a process crashed"),
                     });
                 }

@@ -76,7 +76,7 @@ fn read(path: &Path, like: &TestCase) -> Result<TestCase, Failure> {
     let (seed, instances, latency) = first().ok_or_else(|| Failure::Options {
         path: path.to_owned(),
         line: 1,
-        message: "a run of a corpus begins with a line such as `# seed 17, seeding 2, instances 5`"
+        message: "a corpus file must begin with a line such as `# seed 17, seeding 2, instances 5`"
             .to_owned(),
     })?;
     let script = if text.lines().skip(1).all(|line| line.trim().is_empty()) {

@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use splay_chart::{Chart, Point};
+use splay_model::quantity::counted;
 use splay_overlay_svg::svg::escape;
 
 use super::search::SearchStats;
@@ -21,7 +22,7 @@ pub fn summary(stats: &SearchStats) -> String {
         if faults.is_empty() { "no faults".to_owned() } else { format!("runs with {}", faults.join(", ")) };
     let last = stats.growth.last().map_or(0, |(run, _)| *run);
     let growth = if last > 0 { format!("; coverage last grew in run {last}") } else { String::new() };
-    format!("{sizes} instances; {faults}{growth}")
+    format!("{}; {faults}{growth}", counted(sizes, "instance"))
 }
 
 /// The page of a finished search.
@@ -30,8 +31,8 @@ pub fn page(name: &str, stats: &SearchStats) -> String {
     let chart = Chart::curve("Kinds of injection point reached", ["runs", "kinds"], points.collect());
     let mut text = format!(
         "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>{name}</title>\n{STYLE}\n\
-         <h1>What {} runs of {name} reached</h1>\n<p>If the curve is still rising, more runs may find more.</p>\n{}\n",
-        stats.runs,
+         <h1>What {} of {name} reached</h1>\n<p>If the curve is still rising, more runs may find more.</p>\n{}\n",
+        counted(stats.runs, "run"),
         chart.draw().svg(),
         name = escape(name),
     );
@@ -52,7 +53,7 @@ pub fn page(name: &str, stats: &SearchStats) -> String {
         ("lost", "Remote calls that were lost"),
         ("line", "Lines that instances wrote"),
         ("died", "Errors that ended threads"),
-        ("end", "Ends of instances"),
+        ("end", "How instances ended"),
     ] {
         let of_kind = stats
             .seen

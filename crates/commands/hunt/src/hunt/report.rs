@@ -14,6 +14,7 @@ use splay_common::temporary::TemporaryFolder;
 use splay_engines::replay::repeat_run;
 use splay_engines::sim::saved_failure::{self, ORIGINAL_SCRIPT, RECORDING, SCRIPT};
 use splay_engines::spec::RunSpec;
+use splay_model::quantity::counted;
 use splay_model::seed::Seed;
 use splay_report::event::rounded_seconds;
 use splay_reporters::results::Results;
@@ -342,8 +343,9 @@ impl<'a> HuntReport<'a> {
         // An interrupted hunt has not measured its last run.
         let result = if after.recording.is_some() { &sizes } else { "interrupted" };
         print_status(&format!(
-            "shrank run {} in {} attempts: {result}",
-            violation.run, violation.runs_to_shrink
+            "shrank run {} in {}: {result}",
+            violation.run,
+            counted(violation.runs_to_shrink, "attempt")
         ));
         print_status(&format!("before shrinking: {}", self.results.folder().join(ORIGINAL_SCRIPT).display()));
         if violation.original_message != *message && !violation.original_message.contains('\n') {
