@@ -229,7 +229,8 @@ fn a_key_of_another_engine_is_named_before_the_first_run() {
     let workspace = workspace();
     workspace.write("calls.toml", &format!("engine = \"testbed\"\nloss = \"5%\"\n{EXPERIMENT}"));
     let refused = experiment(&workspace, &["run", "calls.toml"]).ended(4);
-    let message = "calls.toml:2: not with engine = \"testbed\": `loss` (line 2) needs engine = \"sim\"\n";
+    let message =
+        "calls.toml:2: not supported with engine = \"testbed\": `loss` (line 2) needs engine = \"sim\"\n";
     assert!(refused.err.contains(message), "{refused:#?}");
 }
 
@@ -292,7 +293,7 @@ fn an_archive_proves_its_results() {
     let row = table.lines().nth(1).unwrap().split(',').nth(5).unwrap().to_owned();
     elsewhere.write("calls/results/runs.csv", &table.replace(&row, &"0".repeat(32)));
     let forged = experiment(&elsewhere, &["verify", "calls", "--runs", "12"]).ended(1);
-    assert!(forged.err.contains("12 of 12 runs repeated: 1 differ"), "{forged:#?}");
+    assert!(forged.err.contains("12 of 12 runs repeated: 1 differs"), "{forged:#?}");
     elsewhere.write("calls/results/runs.csv", &table);
     let plot = elsewhere.read("calls/results/plot-1.csv");
     elsewhere.write("calls/results/plot-1.csv", &plot.replace("fixed,3,0.", "fixed,3,0.9"));
@@ -440,11 +441,11 @@ fn a_first_look_and_what_it_leaves() {
     let first = experiment(&workspace, &look).ended(0);
     assert_eq!((runs(&workspace, "runs").len(), first.out.lines().count()), (2, 2), "{first:#?}");
     let strange = experiment(&workspace, &["run", "calls.toml", "--only", "instances=few"]).ended(2);
-    assert!(strange.err.contains("--only: instances is never few, but 3, 6"), "{strange:#?}");
+    assert!(strange.err.contains("--only: instances has no level few (its levels: 3, 6)"), "{strange:#?}");
     experiment(&workspace, &["run", "calls.toml"]).ended(0);
     workspace.write("calls.toml", &EXPERIMENT.replace("[3, 6]", "3"));
     let dry = experiment(&workspace, &["clean", "calls.toml", "--dry-run"]).ended(0);
-    assert!(dry.err.contains("6 runs that no experiment needs could be deleted"), "{dry:#?}");
+    assert!(dry.err.contains("would delete 6 runs that no experiment needs"), "{dry:#?}");
     experiment(&workspace, &["clean", "calls.toml"]).ended(0);
     assert_eq!(runs(&workspace, "runs").len(), 6);
 }

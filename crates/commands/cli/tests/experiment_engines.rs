@@ -98,7 +98,7 @@ fn a_plot_says_when_the_engine_counts_per_node() {
 #[test]
 fn each_engine_can_have_keys_of_its_own() {
     let workspace = measuring("1", "engine = ['sim', 'run']\nloss = '1%'");
-    says(&experiment(&workspace, &["run", "e.toml"]).ended(4), "write it in a level of [together.NAME]");
+    says(&experiment(&workspace, &["run", "e.toml"]).ended(4), "put it in a level of [together.NAME]");
     let keys = "instances = 2\n[together.where]\nmodel = { loss = '1%' }\nreal = { engine = 'run' }";
     let workspace = measuring("1", keys);
     experiment(&workspace, &["run", "e.toml"]).ended(0);
@@ -128,7 +128,7 @@ fn real_runs_belong_to_their_machines_like_jobs_of_a_testbed() {
         &experiment(&workspace, &["verify", "e.tar.gz"]).ended(2),
         "their tables and plots follow from runs.csv",
     );
-    says(&experiment(&workspace, &["clean", "e.toml"]).ended(0), "splay: 0 runs that");
+    says(&experiment(&workspace, &["clean", "e.toml"]).ended(0), "splay: deleted 0 runs that");
     says(&experiment(&workspace, &["show", "e.toml"]).ended(0), "were measured on ssh:c");
     says(
         &experiment(&workspace, &["show", "e.toml", "--on", "ssh:b,a"]).ended(0),

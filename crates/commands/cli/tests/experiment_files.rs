@@ -192,7 +192,7 @@ fn an_archive_has_the_files_that_runs_and_metrics_read() {
     assert!(!listed.contains("key"), "{listed}");
     experiment(&reviewer, &["verify", "e"]).ended(0);
     reviewer.write("e/data/sizes.lua", "return 501");
-    assert!(experiment(&reviewer, &["verify", "e"]).ended(1).err.contains("1 of 1 runs repeated: 1 differ"));
+    assert!(experiment(&reviewer, &["verify", "e"]).ended(1).err.contains("1 of 1 runs repeated: 1 differs"));
 
     workspace.write("data/sizes.lua", "return 900");
     let refused = experiment(&workspace, &["pack", "study/e.toml"]).ended(1);

@@ -50,7 +50,7 @@ fn mistakes_are_named() {
     for (keys, expected) in [
         ("y = []", "`y` must be a name, or a list"),
         ("y = ['delay', 'delay.p999']", "no run measures `delay.p999`"),
-        ("y = ['delay', 'delay.p5']\nreference = 'x'", "has one name in `y`"),
+        ("y = ['delay', 'delay.p5']\nreference = 'x'", "can have only one name in `y`"),
         ("y = 'delay'\n[latency]\nv1.2 = '1ms'", "needs quotes"),
         ("y = 'delay'\n[groups]\na = 1", "a group"),
     ] {

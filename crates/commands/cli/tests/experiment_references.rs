@@ -21,7 +21,7 @@ fn each_row_is_compared_or_named() {
     };
     sizes("instances,hops\n2,2\n3.98,9\n4,NA\n")
         .ended(0)
-        .said("paper.csv:3: not compared: instances `3.98` is not planned")
+        .said("paper.csv:3: not compared: the experiment has no runs for instances `3.98`")
         .said("1 of 1 values within 10 % of the reference; 1 row not planned");
     sizes("instances,hops\n2,2\n8,2\n")
         .ended(1)
@@ -42,7 +42,7 @@ fn a_row_belongs_to_the_lines_of_its_levels() {
         .said("0 of 4 values");
     modes("instances,loss,hops\n2,0.05,4\n2,1%,9\n")
         .ended(0)
-        .said("loss `1%` is not planned")
+        .said("the experiment has no runs for loss `1%`")
         .said("2 of 2 values");
 }
 

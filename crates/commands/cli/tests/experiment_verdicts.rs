@@ -136,7 +136,7 @@ fn mistakes_in_any_form_are_named_before_the_first_run() {
             "model = \"y = x\"\npage = 1",
             "e.toml:13: `page` is not a valid key for a reference that is model",
         ),
-        ("model = ", "modell = ", "e.toml:11: a reference has exactly one of"),
+        ("model = ", "modell = ", "e.toml:11: a reference needs exactly one of"),
         (
             "[reference.line]",
             "[reference.lines]",
@@ -186,7 +186,7 @@ fn an_archive_verifies_paths_in_errors_and_its_pictures() {
     workspace.write("e/results/comparison.json", "{}");
     contains(
         &experiment(&["verify", "e"]).ended(1).err,
-        &["plot-1.svg is not the picture", "the verdicts in results/ do not follow"],
+        &["plot-1.svg does not match the runs' results", "the verdicts in results/ do not follow"],
     );
 }
 
@@ -199,11 +199,10 @@ fn a_heading_names_the_factor_of_a_plot() {
 #[test]
 fn a_run_without_an_end_and_a_changed_program_are_reported() {
     let workspace = Workspace::with("require 'splay.base'\nevents.run(function() events.sleep(1e6) end)");
-    contains(
-        &run(&workspace, "app = \"app.lua\"", &[]).ended(0).err,
-        &["1 runs did not end before the default limit"],
+    contains(&run(&workspace, "app = \"app.lua\"", &[]).ended(0).err, &["1 run hit the default time limit"]);
+    assert!(
+        !run(&workspace, "app = \"app.lua\"\nfor = \"1h\"", &[]).ended(0).err.contains("default time limit")
     );
-    assert!(!run(&workspace, "app = \"app.lua\"\nfor = \"1h\"", &[]).ended(0).err.contains("default limit"));
     workspace.write("app.lua", "");
     let stale = Outcome::of(workspace.splay(&["experiment", "show", "e.toml"])).ended(1);
     contains(&stale.err, &["no stored run matches the current files"]);

@@ -83,7 +83,7 @@ fn edits_during_a_sweep_do_not_reach_its_runs() {
         sweep.join().unwrap()
     });
     for name in ["app.lua", "computed.lua", "plain.lua", "later.lua"] {
-        says(&sweep, &format!("{name} has changed during the sweep"));
+        says(&sweep, &format!("{name} changed during the sweep"));
     }
     assert!(sweep.out.contains("111"), "{sweep:#?}");
     assert!(column(&workspace, "sum").iter().all(|sum| sum == "111"));
@@ -100,7 +100,7 @@ fn each_version_of_a_module_keeps_its_runs_until_clean() {
     workspace.write("weight.lua", "return 3");
     says(&experiment(&workspace, &["run", "e.toml"]).ended(0), " 0 of them missing");
     assert_eq!(column(&workspace, "load"), before);
-    says(&experiment(&workspace, &["clean", "e.toml"]).ended(0), "splay: 2 runs that");
+    says(&experiment(&workspace, &["clean", "e.toml"]).ended(0), "splay: deleted 2 runs that");
     says(&experiment(&workspace, &["run", "e.toml"]).ended(0), " 0 of them missing");
 }
 
@@ -112,7 +112,7 @@ fn runs_with_other_shipped_code_stay_and_are_named() {
     }
     let note = "with another version of the shipped cyclon.lua made 2 of these runs";
     says(&experiment(&workspace, &["show", "e.toml"]).ended(0), note);
-    says(&experiment(&workspace, &["clean", "e.toml"]).ended(0), "splay: 0 runs that");
+    says(&experiment(&workspace, &["clean", "e.toml"]).ended(0), "splay: deleted 0 runs that");
 
     let mixed = experiment(&workspace, &["run", "e.toml", "--seeds", "1-3"]).ended(0);
     let warning = "1 of its 1 rows average over different versions";
@@ -137,7 +137,7 @@ fn runs_of_earlier_releases_are_shown_kept_and_packed() {
         (&study, "shipped.toml", "release 0.4.0 made 2 of"),
         (&study, "real.toml", "release 0.4.0 made 1 of"),
     ] {
-        says(&experiment(workspace, &["clean", file]).ended(0), "splay: 0 runs that");
+        says(&experiment(workspace, &["clean", file]).ended(0), "splay: deleted 0 runs that");
         says(&experiment(workspace, &["show", file]).ended(0), note);
         says(&experiment(workspace, &["run", file]).ended(0), " 0 of them missing");
         experiment(workspace, &["pack", file, "-o", "new.tar.gz"]).ended(0);
@@ -203,7 +203,7 @@ fn an_archive_is_repeated_with_its_own_shipped_files() {
             "tar xzf e.tar.gz; sed -i '1i error \"from the archive\"' e/results/shipped/*/cyclon.lua",
         );
         let outcome = experiment(&workspace, &["verify", "e"]).ended(1);
-        for text in ["after the runs, or removed: results/shipped/", "from the archive", "1 differ"] {
+        for text in ["after the runs, or removed: results/shipped/", "from the archive", "1 differs"] {
             says(&outcome, text);
         }
     }
@@ -264,7 +264,7 @@ fn compare_names_a_file_that_does_not_follow_the_revision() {
     );
     assert!(!experiment(&workspace, &["compare", "e.toml", "HEAD"]).ended(0).err.contains("warning"));
     workspace.write("c.lua", "return 2");
-    says(&experiment(&workspace, &["compare", "e.toml", "HEAD"]).ended(0), "the runs read the present c.lua");
+    says(&experiment(&workspace, &["compare", "e.toml", "HEAD"]).ended(0), "the runs read the current c.lua");
 }
 
 #[test]

@@ -139,7 +139,7 @@ fn a_wrong_table_is_named_with_its_line() {
     let workspace = workspace("");
     for (keys, message) in [
         ("rows = 'clients'", "17: a table needs `columns`"),
-        ("colums = 'delay'", "18: unknown key `colums` of a table; did you mean `columns`?"),
+        ("colums = 'delay'", "18: unknown key `colums` in a table; did you mean `columns`?"),
         (
             "columns = 'delay'\nrows = 'client'",
             "17: `client` is not a factor in this file; did you mean `clients`?",
@@ -148,7 +148,7 @@ fn a_wrong_table_is_named_with_its_line() {
         ("columns = 'delay'\nrows = 'clients'\nacross = 'clients'", "17: the table names `clients` twice"),
         (
             "columns = 'delay'\nonly = { clients = 3 }",
-            "17: `only` selects nothing: clients is never 3, but 2, 10",
+            "17: `only` selects nothing: clients has no level 3 (its levels: 2, 10)",
         ),
         ("columns = 'delay'\nname = '../x'", "19: `name` must be letters, digits, `-` and `_`"),
         ("columns = 'delay'\nname = '2'\n[[table]]\ncolumns = 'delay'", "20: two tables have the name `2`"),

@@ -24,7 +24,7 @@ use crate::report::{PLOT_ENDINGS, Report};
 use crate::row::DEFINITIONS;
 use crate::selection::Selection;
 use crate::table::Format;
-use crate::{FileArgs, StoredMachines, warnings};
+use crate::{FileArgs, StoredMachines, runs_are, warnings};
 use sources::Sources;
 
 /// Folder of the results in the archive.
@@ -116,7 +116,7 @@ pub fn pack(args: &PackArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, 
     if missing > 0 {
         loaded.warn_of_changed_files();
         let message =
-            format!("{missing} runs are missing: splay experiment run {}", args.file.file.display());
+            format!("{} missing: splay experiment run {}", runs_are(missing), args.file.file.display());
         return Err(Failure::NotFound(message));
     }
     report.warnings = warnings::print(loaded.warnings(&report.records), warnings::of_runs(&report.records));

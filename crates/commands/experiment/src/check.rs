@@ -234,9 +234,9 @@ fn check_engine(
             format!("`{}` (line {}) needs engine = \"{engines}\"", factor.name, factor.line)
         })
         .collect();
-    let mut message = format!("not with engine = \"{}\": {}", engine.name(), keys.join("; "));
+    let mut message = format!("not supported with engine = \"{}\": {}", engine.name(), keys.join("; "));
     if engines(experiment).len() > 1 {
-        message += "; to give an engine keys of its own, write it in a level of [together.NAME]";
+        message += "; to give an engine its own keys, put it in a level of [together.NAME]";
     }
     Err(wrong(experiment, first, message))
 }

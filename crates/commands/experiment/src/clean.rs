@@ -9,6 +9,7 @@ use clap::Args;
 use sha2::{Digest, Sha256};
 use splay_common::failure::{Failure, print_status};
 use splay_common::shipped;
+use splay_model::quantity::counted;
 use splay_model::seed::Seeding;
 
 use crate::FileArgs;
@@ -78,8 +79,12 @@ pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode
             fs::remove_dir_all(&run).map_err(|source| Failure::Write { path: run, source })?;
         }
     }
-    let what = if args.dry_run { "could be deleted" } else { "deleted" };
-    print_status(&format!("{count} runs that no experiment needs {what}: {:.1} MB", bytes as f64 / 1e6));
+    let what = if args.dry_run { "would delete" } else { "deleted" };
+    print_status(&format!(
+        "{what} {} that no experiment needs: {:.1} MB",
+        counted(count, "run"),
+        bytes as f64 / 1e6
+    ));
     Ok(ExitCode::SUCCESS)
 }
 

@@ -10,6 +10,7 @@ use splay_chart::with_margin;
 use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_common::program_files::folder_of;
 use splay_common::shipped;
+use splay_model::quantity::counted;
 
 use crate::check::CommandLine;
 use crate::interval::Estimate;
@@ -101,12 +102,12 @@ pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<Exit
         .filter(|(before, after)| before.recording.is_some() && before.recording == after.recording)
         .filter(|(before, after)| before.results == after.results)
         .count();
-    print_status(&format!("{} pairs of runs; {same} with the same recording", pairs().count()));
+    print_status(&format!("{} of runs; {same} with the same recording", counted(pairs().count(), "pair")));
     if compared > 1 {
         print_status(&format!("intervals are simultaneous at 95 % (Bonferroni, {compared} comparisons)"));
     }
     if failed > 0 {
-        print_status(&format!("{failed} pairs have a failed run and are excluded from the means"));
+        print_status(&format!("the means exclude {} with a failed run", counted(failed, "pair")));
     }
     Ok(ExitCode::from(if failed > 0 { STATUS_INSTANCE_FAILED } else { 0 }))
 }
@@ -125,7 +126,7 @@ fn warn_of_present_files(loaded: &Loaded, present_app: &Path) {
     for (of_revision, path) in files {
         if std::fs::read(&of_revision).is_ok_and(|then| std::fs::read(&path).ok() != Some(then)) {
             print_status(&format!(
-                "warning: the runs read the present {}, not the revision's {}; only `require` follows the revision",
+                "warning: the runs read the current {}, not the revision's {}; only `require` follows the revision",
                 path.display(),
                 of_revision.display()
             ));

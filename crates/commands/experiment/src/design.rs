@@ -89,7 +89,7 @@ impl Design {
     /// The level that the user has named.
     pub fn require_level(&self, name: &str, text: &str) -> Result<&Level, String> {
         let levels = self.require(name)?;
-        levels.find(text).ok_or_else(|| format!("{name} is never {text}, but {levels}"))
+        levels.find(text).ok_or_else(|| format!("{name} has no level {text} (its levels: {levels})"))
     }
 
     /// Whether a level of a factor sets `key` to one of these levels, or its factor does not decide the key.

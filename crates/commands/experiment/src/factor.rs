@@ -173,7 +173,7 @@ impl Factor {
                 }
             }
             if let Some(set) = sets.iter().find(|set| set.levels.len() > 1) {
-                let message = format!("`{}` has one value in each level of `{name}`", set.name);
+                let message = format!("`{}` must have a single value in each level of `{name}`", set.name);
                 return Err(lines.error(set.line, message));
             }
             levels.push(Setting { name: key.get_ref().to_string(), sets, ..Setting::default() });
@@ -184,7 +184,7 @@ impl Factor {
     /// Refuses a factor without levels, and leaves out those that are listed twice.
     fn checked(mut self, lines: &Lines<'_>) -> Result<Factor, Failure> {
         if self.levels.is_empty() {
-            return Err(lines.error(self.line, format!("`{}` has no level", self.name)));
+            return Err(lines.error(self.line, format!("`{}` has no levels", self.name)));
         }
         let mut different: Vec<Setting> = Vec::new();
         for level in std::mem::take(&mut self.levels) {

@@ -241,7 +241,7 @@ impl Experiment {
             if let Some(earlier) = self.factors[..at].iter().find(|earlier| earlier.name == factor.name) {
                 let [here, there] = [factor, earlier].map(|one| one.role.described());
                 let message = format!(
-                    "`{}` is ambiguous: it is {here}, and in line {} {there}",
+                    "`{}` is ambiguous: it is {here} here, but on line {} it is {there}",
                     factor.name, earlier.line
                 );
                 return Err(lines.error(factor.line, message));
@@ -427,7 +427,7 @@ only = { instances = 20, churn = "none" }
             (
                 "only = { churn = \"storm\" }",
                 "only = { churn = \"wind\" }",
-                "11: `only` selects nothing: churn is never wind, but none, storm",
+                "11: `only` selects nothing: churn has no level wind (its levels: none, storm)",
             ),
             (
                 "by = \"protocol\"",
@@ -446,7 +446,7 @@ only = { instances = 20, churn = "none" }
             ),
             ("seeds = \"1-3\"", "seeds = \"three\"", "2: `seeds`: not a list of seeds such as 3,7 or 1-20"),
             ("app = \"a.lua\"", "app = \"b.lua\"", "1: no such file: "),
-            ("cdf = ", "curve = ", "18: unknown key `curve` of a plot; "),
+            ("cdf = ", "curve = ", "18: unknown key `curve` in a plot; "),
             ("for = \"40s\"", "for = ", "5: "),
             (
                 "for = \"40s\"",

@@ -70,6 +70,7 @@ use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED,
 use splay_common::shell::shell_line;
 use splay_machines::detached::{DetachArgs, Detached};
 use splay_machines::{MachineArgs, NetworkArgs, Servers};
+use splay_model::quantity::counted;
 use splay_model::seed::Seeding;
 
 use engine::Engine;
@@ -324,7 +325,7 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
         }
         Some(Part::Any) => executed.failed,
     };
-    print_status(&format!("this part: {} runs, {failed} failed", executed.runs));
+    print_status(&format!("this part: {}, {failed} failed", counted(executed.runs, "run")));
     if loaded.records().len() < loaded.planned.len() {
         print_status(&format!("other runs are missing: splay experiment show {}", args.file.file.display()));
     } else if let Err(failure) = show(&loaded, &args.file, &args.output) {
@@ -372,11 +373,16 @@ fn list(loaded: &Loaded, missing: &[&PlannedRun], options: &RunOptions) -> Resul
     };
     let estimate = match loaded.engines().into_iter().map(of_engine).sum() {
         Some(time) => format!("about {}", estimate::short(time)),
-        None => "no estimate before the first run has finished".to_owned(),
+        None => "no time estimate until the first run has finished".to_owned(),
     };
     loaded.explain_missing(missing, options);
-    print_status(&format!("{} runs are missing: {estimate}", missing.len()));
+    print_status(&format!("{} missing: {estimate}", runs_are(missing.len())));
     Ok(ExitCode::SUCCESS)
+}
+
+/// `1 run is`, `2 runs are`.
+fn runs_are(count: usize) -> String {
+    if count == 1 { "1 run is".to_owned() } else { format!("{count} runs are") }
 }
 
 fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, Failure> {

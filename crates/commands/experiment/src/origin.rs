@@ -46,7 +46,7 @@ impl Origin {
         for (key, value) in in_order(table) {
             let text = text_of(value.get_ref()).filter(|text| !text.trim().is_empty());
             let text = text
-                .ok_or_else(|| lines.error(lines.of(key), format!("`{}` must be a text", key.get_ref())))?;
+                .ok_or_else(|| lines.error(lines.of(key), format!("`{}` must be a string", key.get_ref())))?;
             texts.insert(key.get_ref().as_ref(), (lines.of(key), text));
         }
         let mut take = |key: &str| texts.remove(key).map(|(_, text)| text);
@@ -65,7 +65,7 @@ impl Origin {
             }
             (None, Some(method), None) => Origin::Model(method),
             (None, None, Some(reason)) => Origin::Unverified(reason),
-            _ => return Err(wrong("a reference has exactly one of `published`, `model` and `unverified`")),
+            _ => return Err(wrong("a reference needs exactly one of `published`, `model` and `unverified`")),
         };
         match texts.pop_first() {
             Some((key, (line, _))) => Err(lines.error(

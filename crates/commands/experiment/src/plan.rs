@@ -68,7 +68,7 @@ pub fn check_size(experiment: &Experiment) -> Result<(), Failure> {
     let sizes: Vec<String> =
         varied().map(|factor| format!("{} {}", factor.levels.len(), factor.name)).collect();
     let message = format!(
-        "the file asks for {runs:.0} runs ({} × {} seeds), and the limit is {MAX_RUNS}; every level runs with every other, \
+        "the file asks for {runs:.0} runs ({} × {} seeds), but the limit is {MAX_RUNS}; every level runs with every other, \
          so put keys that change together into [together.NAME], or select some with --only",
         sizes.join(" × "),
         experiment.seeds.len()

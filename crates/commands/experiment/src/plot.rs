@@ -261,11 +261,11 @@ impl Plot {
                         let near = most_similar(name, KEYS.into_iter());
                         let hint = near.map(|near| format!("did you mean `{near}`? ")).unwrap_or_default();
                         let message =
-                            format!("unknown key `{name}` of a plot; {hint}there are {}", KEYS.join(", "));
+                            format!("unknown key `{name}` in a plot; {hint}valid keys: {}", KEYS.join(", "));
                         return Err(lines.error(at, message));
                     }
-                    let text =
-                        text_of(value).ok_or_else(|| lines.error(at, format!("`{name}` is not a text")))?;
+                    let text = text_of(value)
+                        .ok_or_else(|| lines.error(at, format!("`{name}` must be a string or a number")))?;
                     texts.insert(key.get_ref(), (at, text));
                 }
             }
@@ -331,7 +331,7 @@ impl Plot {
             (Some(x), Some(y), None, None) if x == "time" => PlotKind::Time { y, every },
             (Some(x), Some(measure), None, None) if x == "key" => PlotKind::Key { measure },
             (Some(x), Some(y), None, None) => PlotKind::Metric { x, y },
-            _ => return Err(lines.error(line, "a plot has either `x` and `y`, or `cdf`, or `histogram`")),
+            _ => return Err(lines.error(line, "a plot needs either `x` and `y`, or `cdf`, or `histogram`")),
         };
         let kind = match (kind, text("along")) {
             (kind, None) => kind,
@@ -347,7 +347,9 @@ impl Plot {
             }
         }
         if !further_y.is_empty() && (matches!(kind, PlotKind::Key { .. }) || !references.is_empty()) {
-            return Err(lines.error(line, "a plot over keys, or with a `reference`, has one name in `y`"));
+            return Err(
+                lines.error(line, "a plot over keys, or with a `reference`, can have only one name in `y`")
+            );
         }
         if let Some(at) = audience_line.filter(|_| !matches!(kind, PlotKind::Distribution { .. })) {
             return Err(lines.error(at, "`over` and `messages` need `cdf`"));

@@ -72,7 +72,7 @@ impl Build {
         for (maker, runs) in others {
             let count = runs.len();
             warnings.push(if release::has_earlier_model(&runs[0].version) {
-                format!("warning: {maker} made {count} of these runs, with another model of the network and other seeds; {REMEDY}")
+                format!("warning: {maker} made {count} of these runs, with a different network model and different seeds; {REMEDY}")
             } else if runs[0].version != RELEASE {
                 format!(
                     "note: {maker} made {count} of these runs. SPLAY's own code has changed since, and their metrics follow \

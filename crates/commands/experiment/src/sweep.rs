@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use splay_common::failure::{Failure, print_status};
 use splay_machines::detached::is_detached;
+use splay_model::quantity::counted;
 
 use crate::engine::Engine;
 use crate::loaded::Loaded;
@@ -51,7 +52,8 @@ impl Loaded {
         if let Some(mode) = in_other_mode.next().and_then(|run| run.mode.as_ref()) {
             let runs = 1 + in_other_mode.count();
             print_status(&format!(
-                "{runs} stored runs count as missing: the largest size needs {mode}, and all runs use one mode"
+                "treating {} as missing: the largest size needs {mode}, and all runs must use the same mode",
+                counted(runs, "stored run")
             ));
         }
         for engine in missing.iter().map(|run| run.engine).collect::<BTreeSet<_>>() {

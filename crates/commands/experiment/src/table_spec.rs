@@ -122,7 +122,7 @@ impl TableSpec {
             _ => {
                 let hint = most_similar(key, KEYS.into_iter()).map(|near| format!("did you mean `{near}`? "));
                 let (hint, keys) = (hint.unwrap_or_default(), KEYS.join(", "));
-                return Err(format!("unknown key `{key}` of a table; {hint}there are {keys}"));
+                return Err(format!("unknown key `{key}` in a table; {hint}valid keys: {keys}"));
             }
         }
         Ok(())

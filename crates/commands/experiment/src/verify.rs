@@ -22,6 +22,7 @@ use splay_common::shell::shell_line;
 use splay_common::shipped;
 use splay_common::temporary::TemporaryFolder;
 use splay_engines::sim::release;
+use splay_model::quantity::counted;
 use splay_model::seed::Seeding;
 
 use crate::check::CommandLine;
@@ -237,19 +238,27 @@ fn explain_releases(runs: &[Cause], files: &[Cause]) {
 fn conclude(runs: &[Cause], files: &[Cause], altered_files: usize) -> String {
     let altered = |causes: &[Cause]| causes.iter().filter(|cause| **cause == Cause::Altered).count();
     let (changed_runs, changed_files) = (runs.len() - altered(runs), files.len() - altered(files));
+    let files_do =
+        |count: usize| if count == 1 { "1 file does".to_owned() } else { format!("{count} files do") };
     match (altered(runs), altered(files)) {
+        (0, 0) if altered_files == 1 => "1 file was altered".to_owned(),
         (0, 0) if altered_files > 0 => format!("{altered_files} files were altered"),
         (0, 0) if changed_runs > 0 => format!("this release computes {changed_runs} differently"),
         (0, 0) if changed_files > 0 => {
-            format!("they are the same, but this release computes {changed_files} files differently")
+            format!(
+                "they are the same, but this release computes {} differently",
+                counted(changed_files, "file")
+            )
         }
         (0, 0) => "every recording is the same, and so is every metric".to_owned(),
         (0, files) if changed_runs > 0 => {
             format!(
-                "this release computes {changed_runs} differently, and {files} files do not follow from the archived runs"
+                "this release computes {changed_runs} differently, and {} not follow from the archived runs",
+                files_do(files)
             )
         }
-        (0, files) => format!("they are the same, but {files} files do not follow from them"),
+        (0, files) => format!("they are the same, but {} not follow from them", files_do(files)),
+        (1, _) => "1 differs".to_owned(),
         (runs, _) => format!("{runs} differ"),
     }
 }

@@ -11,6 +11,7 @@ use splay_common::shell::shell_line;
 use splay_common::shipped;
 use splay_engines::spec::DEFAULT_TIME_LIMIT;
 use splay_model::message_kind;
+use splay_model::quantity::counted;
 use splay_model::seed::Seeding;
 use splay_reporters::results::read_json;
 
@@ -32,7 +33,10 @@ pub fn print(warnings: Vec<String>, of_runs: Vec<String>) -> Vec<String> {
         print_status(warning);
     }
     if of_runs.len() > MAX_PRINTED_WARNINGS {
-        print_status(&format!("the report lists {} more warnings", of_runs.len() - MAX_PRINTED_WARNINGS));
+        print_status(&format!(
+            "the report lists {}",
+            counted(of_runs.len() - MAX_PRINTED_WARNINGS, "more warning")
+        ));
     }
     [warnings, of_runs].concat()
 }
@@ -101,7 +105,7 @@ impl Loaded {
         }
         for path in edited {
             print_status(&format!(
-                "warning: {} has changed during the sweep; the table is that of the earlier version, and the next `run` measures the new one",
+                "warning: {} changed during the sweep; the table shows the earlier version, and the next `run` will measure the new one",
                 path.display()
             ));
         }
@@ -114,10 +118,16 @@ impl Loaded {
             *runs.entry(change).or_default() += 1;
         }
         for (change, runs) in runs.iter().take(MAX_NAMED_FILES) {
-            print_status(&format!("{runs} stored runs are out of date and count as missing: {change}"));
+            print_status(&match *runs {
+                1 => format!("1 stored run is out of date and counts as missing: {change}"),
+                _ => format!("{runs} stored runs are out of date and count as missing: {change}"),
+            });
         }
         if runs.len() > MAX_NAMED_FILES {
-            print_status(&format!("{} more files make runs out of date", runs.len() - MAX_NAMED_FILES));
+            print_status(&format!(
+                "runs are also out of date because of {}",
+                counted(runs.len() - MAX_NAMED_FILES, "more file")
+            ));
         }
     }
 
@@ -151,7 +161,7 @@ impl Loaded {
             let other = *by_size.entry(summary["instances"].as_u64()).or_insert(machines);
             if other != machines {
                 return warnings.push(format!(
-                    "warning: runs of one size have used {other} and {machines} machines; the summary.json of each names them"
+                    "warning: runs of the same size used {other} and {machines} machines; each run's summary.json lists them"
                 ));
             }
         }
@@ -172,7 +182,7 @@ impl Loaded {
             if is_by_second && every.subsec_nanos() > 0 {
                 let (path, line) = (self.experiment.path.display(), plot.line);
                 warnings.push(format!(
-                    "warning: {path}:{line}: `{y}` is counted by whole seconds, so a point has the seconds that begin in its interval; \
+                    "warning: {path}:{line}: `{y}` is counted in whole seconds, so each point covers the seconds that begin in its interval; \
                      the `.rate` of a measure is exact for any `every`"
                 ));
             }
@@ -189,7 +199,7 @@ impl Loaded {
                 if is_lost && message_kind::is_valid(kind.as_bytes()) && known.insert(kind.clone()) {
                     let command = shell_line(&record.command);
                     warnings.push(format!(
-                        "warning: all messages `{kind}` were dropped; this run says why: {command}"
+                        "warning: all `{kind}` messages were dropped; run this to see why: {command}"
                     ));
                 }
             }
@@ -263,8 +273,9 @@ fn warn_of_default_limit(records: &[RunRecord], warnings: &mut Vec<String>) {
     let runs = records.iter().filter(is_cut).count();
     if runs > 0 {
         warnings.push(format!(
-                "warning: {runs} runs did not end before the default limit of 1 h, and their rates cover that hour; set `for`"
-            ));
+            "warning: {} hit the default time limit of 1 h, so rates cover that whole hour; set `for`",
+            counted(runs, "run")
+        ));
     }
 }
 
@@ -281,14 +292,15 @@ fn warn_of_variables(records: &[RunRecord], warnings: &mut Vec<String>) {
         }
     }
     let problem = if unsent.is_empty() {
-        "saw another value than it has here and now"
+        "saw a value other than its current one"
     } else {
         "may have seen a different value than on your machine"
     };
     for (name, runs) in differing {
         warnings.push(format!(
-            "warning: {runs} runs read the environment variable {name}, and {problem}. Other \
-             machines don't get your environment, and stored runs don't follow it; pass the value in [arguments]"
+            "warning: {} read the environment variable {name}, and {problem}. Other \
+             machines don't get your environment, and stored runs don't follow it; pass the value in [arguments]",
+            counted(runs, "run")
         ));
     }
 }

@@ -221,7 +221,7 @@ fn a_message_that_never_leaves_is_no_traffic() {
         splay(&workspace, "experiment run e.toml", &[])
             .ended(0)
             .err
-            .contains("all messages `snap` were dropped")
+            .contains("all `snap` messages were dropped")
     );
     let points = rows(&workspace.read("runs/experiments/e/plot-1.csv"));
     assert_eq!(points.iter().map(|point| number(point, "bytes:snap")).collect::<Vec<_>>(), [0.0; 3]);
@@ -278,13 +278,13 @@ fn values_of_whole_seconds_fill_whole_intervals() {
         assert!(
             run(&format!("x = 'time'\ny = '{name}'\nevery = '2500ms'"), 0)
                 .err
-                .contains("counted by whole seconds"),
+                .contains("counted in whole seconds"),
             "{name}"
         );
         assert!(
             !run(&format!("x = 'time'\ny = '{name}'\nevery = '2s'"), 0)
                 .err
-                .contains("counted by whole seconds"),
+                .contains("counted in whole seconds"),
             "{name}"
         );
     }

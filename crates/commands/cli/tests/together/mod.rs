@@ -48,7 +48,7 @@ fn a_sweep_on_a_testbed_names_what_is_wrong() {
         1,
         "SPLAY_MACHINES=lab splay experiment run e.toml --seeds 1-2 --only fails=no 2>&1",
     );
-    assert!(resumed.out.contains("have used 2 and 1 machines"), "{resumed:#?}");
+    assert!(resumed.out.contains("size used 2 and 1 machines"), "{resumed:#?}");
 }
 
 mod long {

@@ -37,7 +37,7 @@ impl Report<'_> {
         let outlasts = |figures| metrics::seconds_after(figures, warm_up) > 0.0;
         if !warm_up.is_zero() && !self.records.iter().any(|record| outlasts(&record.figures)) {
             return Err(format!(
-                "`warm_up` leaves nothing: no run takes longer than {} s",
+                "`warm_up` leaves nothing to measure: no run lasts longer than {} s",
                 warm_up.as_secs_f64()
             ));
         }

@@ -7,6 +7,7 @@ use splay_chart::number;
 use splay_common::failure::Failure;
 use splay_common::shell::shell_line;
 use splay_common::shipped;
+use splay_model::quantity::counted;
 use splay_overlay_svg::svg::escape;
 
 use super::{Report, verdicts};
@@ -105,7 +106,11 @@ impl Report<'_> {
             if records.is_empty() {
                 continue;
             }
-            let _ = writeln!(page, "<details><summary>{title}: {} commands</summary><pre>", records.len());
+            let _ = writeln!(
+                page,
+                "<details><summary>{title}: {}</summary><pre>",
+                counted(records.len(), "command")
+            );
             for record in records {
                 let reason =
                     record.reason.as_ref().map(|reason| format!("   # {reason}")).unwrap_or_default();

@@ -96,11 +96,15 @@ impl References<'_> {
         }
         let (listed, others) = not_planned.split_at(not_planned.len().min(MAX_LISTED));
         for (line, what) in listed {
-            self.view.report.remark(&format!("{file}:{line}: not compared: {what} is not planned"));
+            self.view
+                .report
+                .remark(&format!("{file}:{line}: not compared: the experiment has no runs for {what}"));
         }
         if !others.is_empty() {
             let lines: Vec<String> = others.iter().map(|(line, _)| line.to_string()).collect();
-            self.view.report.remark(&format!("{file}: not planned either: lines {}", lines.join(", ")));
+            self.view
+                .report
+                .remark(&format!("{file}: other lines with no matching runs: {}", lines.join(", ")));
         }
         Ok(())
     }

@@ -194,7 +194,7 @@ impl View<'_> {
             && most.relative == 0.0
         {
             warnings.push(format!(
-                "`tolerance` has the unit of y, so `{x}` is not judged; one in percent judges both"
+                "`tolerance` is in the unit of y, so `{x}` is not judged; use a percentage to judge both"
             ));
         }
         let names = self.report.metric_names();
@@ -207,7 +207,7 @@ impl View<'_> {
         for line in
             lines.filter(|line| line.points.is_empty() && !line.name.is_empty() && plot.metrics().is_empty())
         {
-            warnings.push(format!("the line `{}` has no sample", line.name));
+            warnings.push(format!("the line `{}` has no samples", line.name));
         }
         let has_host_time = |run: &&RunRecord| run.recording.is_some() && has_earlier_links(&run.version);
         if self.series == Some(Series::Counter("cpu_seconds")) && self.records.iter().any(has_host_time) {

@@ -143,7 +143,7 @@ impl Report<'_> {
             "does not differ at any value where the protocol passes, so the verdicts do not show that this mechanism works"
         };
         let control = self.experiment.running_control().map(|name| format!("the control ({name}) {result}"));
-        let selection = "the report, its plots and its tables have only the selected runs; `show` without a selection writes all";
+        let selection = "the report, its plots and its tables cover only the selected runs; run `show` without a selection to include them all";
         control.into_iter().chain(self.experiment.is_partial.then(|| selection.to_owned())).collect()
     }
 

@@ -86,10 +86,9 @@ impl Archived {
                 }
                 // Any other release may draw the same data differently.
                 match cause(&name, true) {
-                    Cause::Altered => wrong.push((
-                        format!("{name} is not the picture of the results of the runs"),
-                        Cause::Altered,
-                    )),
+                    Cause::Altered => {
+                        wrong.push((format!("{name} does not match the runs' results"), Cause::Altered))
+                    }
                     Cause::OtherRelease(_) => print_status(&format!(
                         "note: another version of SPLAY drew {name}, so only its data is checked"
                     )),

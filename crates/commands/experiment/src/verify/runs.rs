@@ -35,7 +35,7 @@ impl Archived {
             ));
         }
         if build.is_some() && self.cell(id, "program") != Some(&now.program) {
-            return Some(("it loads other Lua files".to_owned(), Cause::Altered));
+            return Some(("it loads different Lua files".to_owned(), Cause::Altered));
         }
         // The run is the same, so its numbers are too, unless their definitions have been corrected.
         let what = self.other_numbers(id, now, loaded, parts)?;
@@ -49,13 +49,16 @@ impl Archived {
                 |cell: &str| column == "results" && cell.is_empty() && self.has_earlier_model(id);
             let then = self.cell(id, column).filter(|cell| !is_unknown(cell));
             if then.is_some() && then != Some(value.as_deref().unwrap_or_default()) {
-                let what =
-                    if column == "results" { "other samples or random numbers" } else { "another recording" };
+                let what = if column == "results" {
+                    "different samples or random numbers"
+                } else {
+                    "a different recording"
+                };
                 return Some(what.to_owned());
             }
         }
         let has_other_status = self.cell(id, "status").is_some_and(|status| status != now.status.to_string());
-        has_other_status.then(|| format!("it ends with status {}", now.status))
+        has_other_status.then(|| format!("it exits with status {}", now.status))
     }
 
     fn other_numbers(&self, id: &str, now: &RunRecord, loaded: &Loaded, parts: &Store) -> Option<String> {
@@ -86,13 +89,13 @@ impl Archived {
             let (then, now) = (then.get(name).copied(), now.figures.get(name).copied());
             if !are_same(then, now) {
                 let text = |value: Option<f64>| value.map_or("none".to_owned(), |value| value.to_string());
-                return Some(format!("`{name}` is {} and not {}", text(now), text(then)));
+                return Some(format!("`{name}` is {} instead of {}", text(now), text(then)));
             }
         }
         // A CDF over nodes divides by the number of instances in this table.
         let counts_nodes = loaded.experiment.plots.iter().any(|plot| plot.audience.is_some());
         if counts_nodes && parts::instances(&parts.run(id)) != parts::instances(&loaded.store.run(&now.id)) {
-            return Some(format!("other rows in {}.gz", parts::INSTANCES));
+            return Some(format!("different rows in {}.gz", parts::INSTANCES));
         }
         // Runs of releases up to 0.3.0 have no traffic and no groups, also in a later archive.
         let is_present = !parts::repeated_rows(&parts.run(id), traffic::NAME, &[]).is_empty();
@@ -108,6 +111,6 @@ impl Archived {
                 && (has_drops || **name != traffic::DROPS_NAME);
             is_archived && rows(parts.run(id)) != rows(loaded.store.run(&now.id))
         };
-        parts::REPEATED.iter().find(differs).map(|name| format!("other rows in {name}.gz"))
+        parts::REPEATED.iter().find(differs).map(|name| format!("different rows in {name}.gz"))
     }
 }
