@@ -154,7 +154,7 @@ impl Sessions {
         let first = tokio::select! {
             first = timeout(HELLO_TIMEOUT, receive(socket)) => first,
             () = connection.displaced() => {
-                return Err(refused(RefusedCode::Busy, "this address has too many connections"));
+                return Err(refused(RefusedCode::Busy, "this address has too many connections; raise the controller's `max_address_connections`"));
             }
         };
         let first = first.map_err(|_| refused(RefusedCode::Protocol, "no hello within 15 s"))??;

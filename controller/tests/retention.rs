@@ -116,7 +116,10 @@ async fn expired_logs_and_results_are_removed_and_reported() {
         assert!(!folder.path().join("results").join(id).exists());
         let job = client.get(&format!("/jobs/{id}")).await;
         let last = job["history"].as_array().unwrap().last().unwrap();
-        assert_eq!(last["text"], "its logs and results were removed: those of the last 1 jobs are kept");
+        assert_eq!(
+            last["text"],
+            "its logs and results were removed: they are only kept for each user's last job"
+        );
         assert_eq!((&job["finished"], &job["state"]), (&json!(2), &json!("ended")));
     }
     assert!(!removed(ids[2].clone()).await);

@@ -107,14 +107,16 @@ impl Store {
             let text = "SELECT job FROM (SELECT job, ROW_NUMBER() OVER (PARTITION BY owner ORDER BY ended_us DESC, job DESC) \
                         AS age FROM finished_jobs WHERE removed_us = 0) AS kept WHERE age > $1";
             for row in sqlx::query(text).bind(i64::from(keep.jobs)).fetch_all(&self.read).await? {
-                found.insert(id(&row)?, format!("those of the last {} jobs are kept", keep.jobs));
+                let jobs = if keep.jobs == 1 { "job".to_owned() } else { format!("{} jobs", keep.jobs) };
+                found.insert(id(&row)?, format!("they are only kept for each user's last {jobs}"));
             }
         }
         if keep.days > 0.0 {
             let before = now.saturating_sub((keep.days * 86_400e6) as u64);
             let text = "SELECT job FROM finished_jobs WHERE removed_us = 0 AND ended_us < $1";
             for row in sqlx::query(text).bind(before as i64).fetch_all(&self.read).await? {
-                found.insert(id(&row)?, format!("they are kept for {} days", keep.days));
+                let unit = if keep.days == 1.0 { "day" } else { "days" };
+                found.insert(id(&row)?, format!("they are kept for {} {unit}", keep.days));
             }
         }
         let mut found: Vec<_> = found.into_iter().collect();
