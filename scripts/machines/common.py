@@ -195,7 +195,7 @@ class Machines(Study):
     @long_tier
     def test_nothing_remains_after_silence(self):
         self.cluster.start(f"splay up {self.on}")
-        self.cluster.wait_for_output("Ctrl-C ends it")
+        self.cluster.wait_for_output("press Ctrl-C to stop it")
         self.cluster.run("splay submit stay.lua -n 6; kill -STOP $(cat pid)")
 
         def is_clean():

@@ -77,7 +77,7 @@ class Slurm(common.Machines):
         """On the second day, a new controller has the address of the first."""
         for join in ["splayd join @token; ", ""]:
             self.cluster.start("splay up -n 1 --listen 0.0.0.0:23443")
-            self.cluster.wait_for_output("Ctrl-C ends it")
+            self.cluster.wait_for_output("press Ctrl-C to stop it")
             self.cluster.run("splay join-tokens add --uses 2 >~/token")
             for host, address in [("node1", "eth1"), ("node2", "10.78.0.0/24")]:
                 self.cluster.run(f"{join}setsid -f splayd run --join @token --address {address} >/tmp/log 2>&1", host)

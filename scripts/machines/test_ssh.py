@@ -248,7 +248,7 @@ class Ssh(common.Machines):
         (self.cluster.folder / "systemctl").write_text(SYSTEMCTL)
         self.cluster.as_root("nft flush ruleset")
         self.cluster.start("splay up -n 0 --listen 0.0.0.0:23443")
-        self.cluster.wait_for_output("Ctrl-C ends it")
+        self.cluster.wait_for_output("press Ctrl-C to stop it")
         self.cluster.run("splay join-tokens add >token")
         install = "/mnt/scripts/install-splayd --join token --binary /mnt/bin/splayd"
         output = self.cluster.run(f"{install} --hosts machines.txt", status=1)

@@ -451,7 +451,7 @@ async fn only_the_right_controller_is_joined() {
     let other = splay_protocol::join::JoinToken { fingerprint: "ab".repeat(32), ..controller.token() };
     let (status, output_lines) = join(&controller, other).await;
     assert_eq!(status, Some(1));
-    assert!(output_lines.contains("shows another certificate"), "{output_lines}");
+    assert!(output_lines.contains("is not the one that was trusted"), "{output_lines}");
     let late = FakeController::with_validity(-9, -2).await;
     let (status, output_lines) = join(&late, late.token()).await;
     assert_eq!(status, Some(1));

@@ -11,6 +11,6 @@ pub fn start() {
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     tracing_subscriber::registry().with(lines).with(filter.as_ref().ok().cloned().unwrap_or_default()).init();
     if let Err(error) = filter {
-        tracing::error!("SPLAY_LOG is not understood: {error}");
+        tracing::error!("invalid SPLAY_LOG: {error}");
     }
 }

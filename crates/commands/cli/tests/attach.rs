@@ -60,7 +60,7 @@ fn code_runs_inside_the_instance() {
         "{outcome:?}"
     );
     let outcome = attach(&workspace, &["7", "-e", "1"]).ended(3);
-    assert_eq!(outcome.err, "splay: no instance 7: app has 1 to 3\n");
+    assert_eq!(outcome.err, "splay: no instance 7: app has instances 1 to 3\n");
     let mut command = workspace.splay(&["attach", "3"]);
     command.write_stdin("for i = 1, 2 do\nprint(i)\nend\njob.position\n");
     assert_eq!(Outcome::of(command).ended(0).out, "1\n2\n3\n");

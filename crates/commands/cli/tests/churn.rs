@@ -86,7 +86,7 @@ fn mistakes_have_their_status() {
     workspace.write("one.csv", "a 0 10\n");
     for (words, status, part) in [
         (&["churn", "check", "missing"] as &[&str], 3, "no such file: missing"),
-        (&["churn", "check", "."], 3, "is a folder, not a file"),
+        (&["churn", "check", "."], 3, ". is a folder, not a file"),
         (&["churn", "check", "bad.trace"], 4, "bad.trace:1:6: `5` comes after `10`"),
         (&["churn", "expand", "odd.churn"], 4, "odd.churn:2:7: no node can leave at 5s"),
         (&["churn", "convert", "one.csv", "-n", "2"], 2, "one.csv: 2 nodes are asked for, and 1"),
@@ -97,7 +97,11 @@ fn mistakes_have_their_status() {
             2,
             "--interval",
         ),
-        (&["churn", "plot", "odd.churn", "--ignore-empty", "-o", "no/where.svg"], 6, "write `no/where.svg`"),
+        (
+            &["churn", "plot", "odd.churn", "--ignore-empty", "-o", "no/where.svg"],
+            6,
+            "cannot write `no/where.svg`",
+        ),
     ] {
         let outcome = Outcome::of(workspace.splay(words)).ended(status);
         assert!(outcome.err.contains(part), "{words:?}: {outcome:#?}");
@@ -240,7 +244,7 @@ fn options_of_churn_in_a_run() {
         (
             &["run", "app.lua", "--churn", "a.trace", "--only", "4"],
             2,
-            "--only names instance 4, and there are 3",
+            "--only names instance 4, but the run has only 3",
         ),
     ] {
         let outcome = Outcome::of(workspace.splay(words)).ended(status);

@@ -57,7 +57,7 @@ fn a_run_that_outgrows_the_memory_keeps_its_samples() {
         .arg(assert_cmd::cargo::cargo_bin("splay"));
     command.current_dir(workspace.path());
     let outcome = Outcome::of(command).ended(5);
-    assert!(outcome.err.contains("not enough memory: the run has taken"), "{outcome:#?}");
+    assert!(outcome.err.contains("not enough memory: the run is using"), "{outcome:#?}");
     assert_eq!(workspace.summary()["stopped_by"], "out_of_memory");
     assert_eq!(workspace.result("samples.csv").matches("early").count(), 2);
 }

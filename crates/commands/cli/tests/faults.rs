@@ -53,7 +53,7 @@ fn faults_of_simulations_are_rejected() {
     for (script, expected) in [
         (
             "at 1s pause 1\nat 1s crash {1} silently\n",
-            "trouble.txt:2:7: crash: only `splay sim` can do it silently",
+            "trouble.txt:2:7: crash: only `splay sim` can do this silently",
         ),
         (
             "at 1s full disk of {1}\n",

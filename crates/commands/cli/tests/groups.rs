@@ -75,7 +75,7 @@ fn wrong_groups_are_refused() {
             "can't be shuffled",
         ),
         ("run app.lua --groups a=70000", "at most 65535 instances"),
-        ("sim app.lua -n 3 --groups a=4", "`a=4` needs 4 nodes, and 3 of the job's 3 are left"),
+        ("sim app.lua -n 3 --groups a=4", "`a=4` needs 4 nodes, but only 3 of the job's 3 are left"),
         ("hunt app.lua --groups a=4 --spare b", "--spare: the job has no group `b`"),
     ] {
         let outcome = Outcome::of(workspace.splay(&words.split(' ').collect::<Vec<_>>())).ended(2);

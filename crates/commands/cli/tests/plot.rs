@@ -98,7 +98,10 @@ fn troubles_are_told_and_the_rest_is_drawn() {
 fn nothing_to_draw_is_told() {
     let workspace = Workspace::with("print('no view')");
     let outcome = workspace.run(1, &["--plot", "ring", "-q"]).ended(6);
-    assert!(outcome.err.contains("splay: no ring drawn: no instance showed anything"), "{outcome:?}");
+    assert!(
+        outcome.err.contains("splay: no ring drawn: the application doesn't set the global `view`"),
+        "{outcome:?}"
+    );
     assert!(!Path::new(&workspace.folder_of_results()).join("view.json").exists());
     for run in ["runs/app/latest", "app", "app.lua"] {
         let outcome = Outcome::of(workspace.splay(&["plot", run])).ended(6);

@@ -73,7 +73,7 @@ fn a_plain_interpreter_has_one_too() {
     let outcome = workspace.lua(&["-i", "-e", "z = 3", "app.lua", "a"], "x, y, z, job, events\n").ended(0);
     assert_eq!(outcome.out, "\"a\"\t\"a\"\t3\tnil\tnil\n");
     assert_eq!(workspace.lua(&["-i"], "1 + 1\n").ended(0).out, "2\n");
-    assert!(workspace.lua(&["-i", "-"], "").ended(2).err.contains("-i reads standard input"));
+    assert!(workspace.lua(&["-i", "-"], "").ended(2).err.contains("-i needs standard input"));
 }
 
 #[test]

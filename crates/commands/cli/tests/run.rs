@@ -322,7 +322,7 @@ fn errors_name_what_is_wrong() {
     let cases: [(&[&str], i32, &str); 9] = [
         (&["run", "missing.lua"], 3, "splay: no such file: missing.lua\n"),
         (&["run", "app"], 3, "splay: no such file: app; did you mean app.lua?\n"),
-        (&["run", "."], 3, "splay: is a folder, not a Lua file: .\n"),
+        (&["run", "."], 3, "splay: . is a folder, not a Lua file\n"),
         (&["run", "app.lua"], 4, "splay: app.lua:2: "),
         (&["run", "app.lua", "--nn", "3"], 2, "splay: unexpected argument '--nn' found"),
         (&["run", "app.lua", "--for", "soon"], 2, "not a duration such as 60"),
@@ -390,7 +390,7 @@ fn ports_of_another_run_are_told() {
     let words = ["run", "app.lua", "-n", "2", "--first-port", &first.to_string()];
     let outcome = Outcome::of(workspace.splay(&words)).ended(5);
     let expected =
-        format!("ports {first} to {} are wanted, and {port} to {} are those of", first + 1, first + 3);
+        format!("needs ports {first} to {}, but {port} to {} are reserved by", first + 1, first + 3);
     assert!(outcome.err.contains(&expected), "{outcome:?}");
     assert!(outcome.err.contains("choose other ports with --first-port"), "{outcome:?}");
     assert!(outcome.err.contains(&format!("process {}", other.child.id())), "{outcome:?}");
@@ -409,7 +409,7 @@ fn too_few_descriptors() {
         std::process::Command::new("sh").args(["-c", &line]).current_dir(workspace.path()).output().unwrap();
     let outcome = Outcome::from(output).ended(5);
     assert!(
-        outcome.err.contains("need at least 264 file descriptors and the hard limit is 100"),
+        outcome.err.contains("need at least 264 file descriptors, but the hard limit is 100"),
         "{outcome:?}"
     );
     assert!(outcome.err.contains("ulimit -Hn 264"), "{outcome:?}");

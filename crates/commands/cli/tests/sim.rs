@@ -121,7 +121,7 @@ fn verify_finds_the_first_difference() {
     );
     let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "3", "--verify"])).ended(9);
     // Three starts and an equal line come first.
-    assert!(outcome.err.contains("from entry 5 on at 1.000000 s, instance 1"), "{outcome:?}");
+    assert!(outcome.err.contains("first differ at entry 5 at 1.000000 s, instance 1"), "{outcome:?}");
     assert!(outcome.err.contains("first run ") && outcome.err.contains("second run "), "{outcome:?}");
 }
 
@@ -185,10 +185,10 @@ fn a_recording_is_replayed_and_looked_into() {
     // Virtual time passes only with `:go`.
     let words = ["replay", "app.rec", "--until", "1.5s", "-e", "events.sleep(1)"];
     let outcome = Outcome::of(workspace.splay(&words)).ended(1);
-    assert!(outcome.err.contains("virtual time stands still"), "{outcome:?}");
+    assert!(outcome.err.contains("virtual time is stopped"), "{outcome:?}");
     let words = ["replay", "app.rec", "--until", "1.5s", "-e", ":go 2s", "-e", ":time", "-e", ":nonsense"];
     let outcome = Outcome::of(workspace.splay(&words)).ended(1);
-    assert!(outcome.out.contains("3.5s") && outcome.err.contains("no command :nonsense"), "{outcome:?}");
+    assert!(outcome.out.contains("3.5s") && outcome.err.contains("unknown command :nonsense"), "{outcome:?}");
 }
 
 #[test]
@@ -201,7 +201,7 @@ fn a_replay_notices_what_has_changed() {
     assert!(outcome.err.contains("recorded ") && outcome.err.contains("secund 1"), "{outcome:?}");
     workspace.write("broken.rec", "something else");
     let outcome = Outcome::of(workspace.splay(&["replay", "broken.rec"])).ended(3);
-    assert_eq!(outcome.err, "splay: read the recording `broken.rec`: not a recording\n");
+    assert_eq!(outcome.err, "splay: cannot read the recording `broken.rec`: not a recording\n");
     Outcome::of(workspace.splay(&["replay", "none.rec"])).ended(3);
     Outcome::of(workspace.splay(&["replay", "app.rec", "--until", "1s", "--instance", "5"])).ended(2);
 }

@@ -86,7 +86,7 @@ fn wrong_rules_are_refused_with_their_line() {
     for (engine, rule, message) in [
         ("sim", "crash 1 before step 1", "a single node first"),
         ("sim", "crash {1} gracefully before step 1", "not graceful"),
-        ("sim", "crash {1} before step 0", "the number of a step"),
+        ("sim", "crash {1} before step 0", "expected a step number"),
         ("run", "crash {1} before step 1", "only `splay sim`"),
         ("sim", "call f() on {1}", "backquotes"),
         ("sim", "call `f(` on {1}", "unexpected symbol"),

@@ -137,7 +137,7 @@ fn files_that_do_not_get_to_their_results_fail() {
     let workspace = Workspace::new();
     for (source, expected) in [
         ("local x = nil\nx()", "x_test.lua:2: attempt to call"),
-        ("print('hello')", "x_test.lua: ran no test"),
+        ("print('hello')", "x_test.lua: ran no tests"),
         ("os.exit(0)", "x_test.lua: ended with os.exit(0) before all tests had run"),
         (
             "local e = require('splay.events') e.run(function() while e.sleep(60) do end end)",

@@ -342,10 +342,10 @@ fn refusals_are_one_line_and_a_status() {
         "splay: header.lua:3: unknown key `nb_spalyds` (did you mean `nb_splayds`?)",
         "splay: --instances: must be at least 1",
         "splay: refused: ",
-        "accepts 67.1 MB (its option max_upload_bytes)",
+        "accepts at most 67.1 MB (max_upload_bytes)",
         "failed",
         "nothing is listening there",
-        "than the one that was trusted",
+        "is not the one that was trusted",
         "pass --fingerprint ",
         "enough of it",
     ] {
@@ -461,7 +461,7 @@ fn a_testbed_is_shared() {
         splay users\n";
     let outcome = inside(&workspace, 2, script).ended(0);
     for expected in [
-        "admin may hold 5 seats now",
+        "admin may now hold 5 seats",
         "queued (admin holds 4 of 5 allowed seats, and 2 more are needed)",
         "queue       place 1\n",
         "seats held  4 by admin until ",

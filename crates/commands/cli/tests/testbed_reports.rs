@@ -232,7 +232,7 @@ fn a_killed_controller_neither_loses_nor_repeats_a_report() {
          wait $job"
     );
     let outcome = inside(&workspace, 2, &script).ended(0);
-    assert!(outcome.err.contains("asking again"), "{outcome:#?}");
+    assert!(outcome.err.contains("; retrying"), "{outcome:#?}");
     let samples = rows(&workspace, "samples.csv");
     assert_eq!((samples.len(), samples.iter().collect::<BTreeSet<_>>().len()), (1200, 1200));
     assert_eq!(workspace.summary()["lines"], 1200);

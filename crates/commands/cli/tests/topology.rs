@@ -82,7 +82,7 @@ fn errors_name_their_line() {
     std::fs::write(folder.join("bad.xml"), text).unwrap();
     splay(folder, &["topology", "check", "bad.xml"])
         .code(4)
-        .stderr("splay: bad.xml:6: <edge int_idx=\"1\">: `int_dst` is 5, which is no vertex's int_idx\n");
+        .stderr("splay: bad.xml:6: <edge int_idx=\"1\">: `int_dst` is 5, but no vertex has that int_idx\n");
     std::fs::write(folder.join("bad.csv"), "0,1\n1,x\n").unwrap();
     splay(folder, &["topology", "show", "bad.csv"])
         .code(4)

@@ -78,5 +78,8 @@ fn upgrades_backups_and_moves_lose_nothing() {
     let whole = outcome.out.lines().filter(|line| *line == "results: 12").count();
     // Between the two halves of a move there is no controller.
     assert_eq!((whole, blocks.len()), (5, 6), "{outcome:#?}");
-    assert!(outcome.err.contains("are in use"), "the upgrade did not wait for the job: {outcome:#?}");
+    assert!(
+        outcome.err.contains(" still has ") && outcome.err.contains(" in use"),
+        "the upgrade did not wait for the job: {outcome:#?}"
+    );
 }

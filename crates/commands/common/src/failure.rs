@@ -65,8 +65,8 @@ pub enum Failure {
     },
     /// Another command has reserved ports of the run.
     #[error(
-        "ports {wanted} are wanted, and {} to {} are those of {}: end it, or choose other ports with \
-         --first-port (without it, free ones are found)",
+        "this run needs ports {wanted}, but {} to {} are reserved by {}: stop it, or choose other ports with \
+         --first-port (omit it to use free ports)",
         reserved.ports.start(), reserved.ports.end(), reserved.holder
     )]
     PortsReserved {
@@ -75,7 +75,7 @@ pub enum Failure {
         reserved: ReservedPorts,
     },
     /// A port cannot be bound, although it is free.
-    #[error("port {port} cannot be used ({transport}, needed by instance {instance}): {source}")]
+    #[error("cannot use port {port} ({transport}, needed by instance {instance}): {source}")]
     Port {
         port: u16,
         /// `tcp` or `udp`.
@@ -86,9 +86,9 @@ pub enum Failure {
     },
     /// The hard limit of file descriptors is too low for the instances.
     #[error(
-        "{instances} instances need at least {needed} file descriptors and the hard limit is {limit}: \
-         raise it (as root `ulimit -Hn {needed}` before the run, or `nofile` in \
-         /etc/security/limits.conf), or run fewer"
+        "{instances} instances need at least {needed} file descriptors, but the hard limit is {limit}: \
+         raise it (run `ulimit -Hn {needed}` as root first, or set `nofile` in \
+         /etc/security/limits.conf), or run fewer instances"
     )]
     Descriptors {
         instances: u32,
@@ -97,10 +97,10 @@ pub enum Failure {
         /// The hard limit of the system.
         limit: u64,
     },
-    #[error("write `{path}`: {source}")]
+    #[error("cannot write `{path}`: {source}")]
     Write { path: PathBuf, source: io::Error },
     /// A recording cannot be read.
-    #[error("read the recording `{path}`: {source}")]
+    #[error("cannot read the recording `{path}`: {source}")]
     Recording { path: PathBuf, source: io::Error },
     /// A file of the user has an error at a known position.
     #[error("{}:{error}\n{}", path.display(), error.excerpt())]
@@ -125,9 +125,9 @@ pub enum Failure {
     /// The command of a service failed.
     #[error("{message}")]
     Service { status: u8, message: String },
-    #[error("read the folder `{path}`: {source}")]
+    #[error("cannot read the folder `{path}`: {source}")]
     Folder { path: PathBuf, source: io::Error },
-    #[error("read the topology `{path}`: {source}")]
+    #[error("cannot read the topology `{path}`: {source}")]
     Topology { path: PathBuf, source: io::Error },
     /// The file of a topology is invalid.
     #[error("{place}: {problem}")]
@@ -138,7 +138,7 @@ pub enum Failure {
         problem: String,
     },
     /// The view.json of a run cannot be read.
-    #[error("read what the run showed, `{path}`: {source}")]
+    #[error("cannot read the run's views from `{path}`: {source}")]
     View { path: PathBuf, source: io::Error },
     /// The views of a run do not fit the picture.
     #[error("no {} drawn: {source}", kind.name())]
@@ -150,9 +150,9 @@ pub enum Failure {
         run: PathBuf,
         why: String,
     },
-    #[error("write to standard output: {0}")]
+    #[error("cannot write to standard output: {0}")]
     Output(#[source] io::Error),
-    #[error("read standard input: {0}")]
+    #[error("cannot read standard input: {0}")]
     Input(#[source] io::Error),
     /// A controller cannot be reached, or another server answers.
     #[error("controller {url}: {message}")]
@@ -173,16 +173,16 @@ pub enum Failure {
     /// A process of a local testbed failed.
     #[error("{0}")]
     Testbed(String),
-    #[error("read the password: {0}")]
+    #[error("cannot read the password: {0}")]
     Password(#[source] io::Error),
     /// A worker, which hosts instances, cannot start or continue.
-    #[error("start a worker: {}{}", .0, advice_on_limits(.0))]
+    #[error("a worker failed: {}{}", .0, advice_on_limits(.0))]
     Worker(#[source] io::Error),
     /// A call of the operating system failed, or a child process broke down.
-    #[error("{action}: {source}{}", advice_on_limits(source))]
+    #[error("cannot {action}: {source}{}", advice_on_limits(source))]
     System { action: &'static str, source: io::Error },
     #[error(
-        "{instances} instances need about {needed} of memory, and {available} are available: simulate fewer"
+        "{instances} instances need about {needed} of memory, but only {available} is available: simulate fewer instances"
     )]
     Memory { instances: u32, needed: String, available: String },
 }
@@ -194,7 +194,7 @@ fn is_limited(error: &io::Error) -> bool {
 
 fn advice_on_limits(error: &io::Error) -> &'static str {
     if is_limited(error) {
-        ": this process has too little memory (`ulimit -v`), or the user too many processes (`ulimit -u`)"
+        ": this process has too little memory (`ulimit -v`), or you have too many processes (`ulimit -u`)"
     } else {
         ""
     }
@@ -309,7 +309,7 @@ fn unreadable(path: &Path, source: &io::Error) -> String {
                 format!("no such file: {}", path.display())
             }
         }
-        io::ErrorKind::IsADirectory => format!("is a folder, not a file: {}", path.display()),
+        io::ErrorKind::IsADirectory => format!("{} is a folder, not a file", path.display()),
         _ => format!("cannot read {}: {source}", path.display()),
     }
 }
@@ -318,7 +318,7 @@ fn unreadable(path: &Path, source: &io::Error) -> String {
 fn explain(error: &ProgramError) -> String {
     match error {
         ProgramError::Read { path, source } if source.kind() == io::ErrorKind::IsADirectory => {
-            format!("is a folder, not a Lua file: {}", path.display())
+            format!("{} is a folder, not a Lua file", path.display())
         }
         ProgramError::Read { path, source } if source.kind() == io::ErrorKind::NotFound => {
             unreadable(path, source) + &shipped::advice(path)

@@ -33,7 +33,7 @@ impl ProgramFiles {
     pub fn collect(app: &Path, source: Vec<u8>) -> Result<ProgramFiles, Failure> {
         let folder = folder_of(app);
         let name = app.file_name().map(|name| name.to_string_lossy().into_owned());
-        let name = name.ok_or_else(|| Failure::Usage(format!("`{}` names no file", app.display())))?;
+        let name = name.ok_or_else(|| Failure::Usage(format!("`{}` is not a file name", app.display())))?;
         let mut to_read = vec![required(&source)];
         let mut files = BTreeMap::from([(name.clone(), source)]);
         let (mut has_layers, mut searched) = (false, BTreeSet::new());

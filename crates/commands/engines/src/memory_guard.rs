@@ -33,14 +33,14 @@ pub fn watch(stop: impl FnOnce() + Send + 'static) -> Result<(), Failure> {
         );
     };
     let thread = std::thread::Builder::new().name("memory".to_owned()).stack_size(256 << 10);
-    thread.spawn(guard).map(drop).map_err(Failure::system("watch the memory"))
+    thread.spawn(guard).map(drop).map_err(Failure::system("monitor memory use"))
 }
 
 fn print_reason(used: u64, left: u64) {
     let limit = getrlimit(Resource::As).current.filter(|_| available_addresses() < available_memory());
     let of_limit = limit.map_or(String::new(), |bytes| format!(" of {} MB (`ulimit -v`)", bytes / 1_000_000));
     print_status(&format!(
-        "not enough memory: the run has taken {}, and {} are left{of_limit}; use fewer instances, or a smaller --list-size",
+        "not enough memory: the run is using {}, and only {} is left{of_limit}; use fewer instances, or a smaller --list-size",
         size_text(used),
         size_text(left)
     ));

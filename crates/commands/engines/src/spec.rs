@@ -44,7 +44,7 @@ use splay_common::shell::shell_line;
 use splay_common::shipped::{argument_of, describe, without_folder};
 use splay_model::ListType;
 use splay_model::groups::{Group, Groups};
-use splay_model::quantity::duration_text;
+use splay_model::quantity::{counted, duration_text};
 use splay_model::queues::Queues;
 use splay_model::seed::{Seed, Seeding};
 use splay_overlay_svg::PictureKind;
@@ -232,7 +232,7 @@ impl RunSpec {
         };
         let place = self.machines.clone().unwrap_or_else(|| {
             let last_port = u32::from(self.first_port) + self.instances - 1;
-            format!("ports {}-{last_port}, {} workers", self.first_port, self.workers)
+            format!("ports {}-{last_port}, {}", self.first_port, counted(self.workers, "worker"))
         });
         let judge_after = self.simulation.as_ref().and_then(|simulated| simulated.judge_after);
         RunDescription {
@@ -351,7 +351,9 @@ fn is_ordered(order: &PlaceOrder) -> bool {
 /// Rejects `--only` with numbers above the last instance.
 pub fn check_only(only: Option<&InstanceSet>, instances: u32) -> Result<(), Failure> {
     match only.map(InstanceSet::last).filter(|&last| last > instances) {
-        Some(last) => Err(Failure::Usage(format!("--only names instance {last}, and there are {instances}"))),
+        Some(last) => {
+            Err(Failure::Usage(format!("--only names instance {last}, but the run has only {instances}")))
+        }
         None => Ok(()),
     }
 }

@@ -45,7 +45,7 @@ impl Program {
     pub fn read(name: &'static str, path: &Path) -> Result<Program, Failure> {
         let bytes = std::fs::read(path).map_err(|source| Failure::Read { path: path.to_owned(), source })?;
         let unfit =
-            || Failure::Testbed(format!("{} is no program that other machines can run", path.display()));
+            || Failure::Testbed(format!("{} is not a program that other machines can run", path.display()));
         Program::parse(name, bytes).ok_or_else(unfit)
     }
 

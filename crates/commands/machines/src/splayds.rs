@@ -67,7 +67,7 @@ impl TestbedMachines {
             failures = if outside.is_empty() { outside } else { failures + &outside };
         }
         if !failures.is_empty() {
-            let advice = "the machines do not reach each other; open the ports, or choose another --network";
+            let advice = "the machines cannot reach each other; open the ports, or choose another --network";
             return Err(Failure::Testbed(format!("{advice}:{failures}")));
         }
         Ok(TestbedMachines { machines, all })

@@ -82,7 +82,9 @@ impl Groups {
                 spread: (members, candidates),
             });
             candidates = candidates.checked_sub(members).ok_or_else(|| {
-                format!("`{group}` needs {members} nodes, and {candidates} of the job's {nodes} are left")
+                format!(
+                    "`{group}` needs {members} nodes, but only {candidates} of the job's {nodes} are left"
+                )
             })?;
         }
         Ok(Groups(sized))
@@ -316,7 +318,7 @@ mod tests {
             ("a=1@", 9, "`a=1@` is missing a site name"),
             ("a=1,a=2", 9, "two groups have the name `a`"),
             ("a=20%", 1, "`a=20%` is a percentage, so you need to set the number of instances"),
-            ("a=6,b=50%", 10, "`b=50%` needs 5 nodes, and 4 of the job's 10 are left"),
+            ("a=6,b=50%", 10, "`b=50%` needs 5 nodes, but only 4 of the job's 10 are left"),
         ] {
             let error = groups(text, instances).unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");

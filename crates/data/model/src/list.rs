@@ -19,7 +19,9 @@ pub enum ListError {
     #[error("a job needs at least 1 instance")]
     Empty,
     /// The last port would be beyond 65535.
-    #[error("{total} instances from port {first_port} need ports up to {last}, and the last port is 65535")]
+    #[error(
+        "{total} instances from port {first_port} need ports up to {last}, but the highest port is 65535"
+    )]
     Ports {
         /// Number of instances.
         total: u32,
@@ -436,7 +438,7 @@ mod tests {
         ));
         assert_eq!(
             loopback_nodes(2, 65535).unwrap_err().to_string(),
-            "2 instances from port 65535 need ports up to 65536, and the last port is 65535"
+            "2 instances from port 65535 need ports up to 65536, but the highest port is 65535"
         );
         assert_eq!(loopback_nodes(1, 65535).expect("fits")[0].port, 65535);
     }

@@ -63,7 +63,7 @@ use x509_cert::time::Time;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TrustError {
     /// It is not the certificate that the token names.
-    #[error("the controller shows another certificate (sha256 {0}) than the one that was trusted")]
+    #[error("the controller's certificate (sha256 {0}) is not the one that was trusted")]
     Fingerprint(String),
     /// It has expired.
     #[error("the controller's certificate expired {0}; renew it there")]
@@ -301,9 +301,8 @@ mod tests {
         meet(client_config(&pinned.to_uppercase()).unwrap(), &ours).unwrap();
         let shown = hex::encode(fingerprint(other.cert.der()));
         let error = explain(&meet(client_config(&pinned).unwrap(), &other).unwrap_err());
-        let reported = format!(
-            "the controller shows another certificate (sha256 {shown}) than the one that was trusted"
-        );
+        let reported =
+            format!("the controller's certificate (sha256 {shown}) is not the one that was trusted");
         assert_eq!(error, reported);
     }
 
@@ -371,7 +370,8 @@ mod tests {
         assert_eq!(seen.get(), Some(&hex::encode(fingerprint(controller.cert.der()))));
         let pinned = client_config(&hex::encode(fingerprint(authority.der()))).unwrap();
         assert!(
-            explain(&shown(pinned, &controller, &[&authority]).unwrap_err()).contains("another certificate")
+            explain(&shown(pinned, &controller, &[&authority]).unwrap_err())
+                .contains("is not the one that was trusted")
         );
     }
 }

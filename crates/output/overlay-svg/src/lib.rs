@@ -65,9 +65,7 @@ impl PictureKind {
 
 #[derive(Debug, thiserror::Error, PartialEq)]
 pub enum PlotError {
-    #[error(
-        "no instance showed anything of itself: the application sets no global `view` (see `splay doc view`)"
-    )]
+    #[error("the application doesn't set the global `view` (see `splay doc view`)")]
     Nothing,
     /// The program declares fields for other pictures only.
     #[error("no instance declares {needed} in its global `view`")]

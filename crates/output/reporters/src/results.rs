@@ -9,7 +9,7 @@ use serde::Serialize;
 
 /// A file of the results cannot be written.
 #[derive(Debug, thiserror::Error)]
-#[error("write `{path}`: {source}")]
+#[error("cannot write `{path}`: {source}")]
 pub struct WriteError {
     pub path: PathBuf,
     pub source: io::Error,

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 use splay_model::churn::stats::Distribution;
 use splay_model::layer::LayerSettings;
-use splay_model::quantity::size_text;
+use splay_model::quantity::{counted, size_text};
 use splay_report::EndReason;
 use splay_report::RunDescription;
 use splay_report::checks::Checks;
@@ -191,11 +191,11 @@ fn seconds_text(duration: Duration) -> String {
 fn churn_line(run_state: &RunState) -> Option<String> {
     let delays = run_state.lateness()?;
     if delays.max == 0.0 {
-        return Some(format!("{} events", delays.count));
+        return Some(counted(delays.count, "event"));
     }
     let ms = |seconds: f64| format!("{:.1} ms", seconds * 1e3);
     let (p50, p99, max) = (ms(delays.p50), ms(delays.p99), ms(delays.max));
-    Some(format!("{} events, late by {p50} (median), {p99} (p99), {max} (max)", delays.count))
+    Some(format!("{}, late by {p50} (median), {p99} (p99), {max} (max)", counted(delays.count, "event")))
 }
 
 /// The text of summary.txt.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anstyle::{AnsiColor, Style as Ansi};
 use indicatif::ProgressBar;
+use splay_model::quantity::counted;
 use splay_overlay_svg::svg::shortened;
 use splay_report::EndReason;
 use splay_report::RunDescription;
@@ -115,7 +116,8 @@ impl Terminal {
             || std::env::var_os("TERM").is_some_and(|value| value == "dumb");
         let RunDescription { instances, app_title, setting, seed, .. } = run;
         let about = format!(
-            "{instances} instances of {app_title} on {setting}, seed {seed}, results in {}",
+            "{} of {app_title} on {setting}, seed {seed}, results in {}",
+            counted(instances, "instance"),
             folder.display()
         );
         let mut terminal = Terminal {
@@ -399,8 +401,11 @@ impl Reporter for Terminal {
             // The reader has closed the output.
             EventKind::Stopping { cause: StopCause::OutputClosed } => {}
             EventKind::Stopping { cause } => {
-                let again =
-                    if *cause == StopCause::Interrupted { " (Ctrl-C again: do not wait)" } else { "" };
+                let again = if *cause == StopCause::Interrupted {
+                    " (press Ctrl-C again to stop waiting)"
+                } else {
+                    ""
+                };
                 self.command_line(&format!("{cause}: stopping {}{again}", instances(self.instances)))?;
             }
             EventKind::Fault { fault, over, .. } if self.style.verbosity != Verbosity::Quiet => {

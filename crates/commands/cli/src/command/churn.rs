@@ -14,7 +14,7 @@ use splay_engines::input::churn::{ExpandedChurn, Origin, SettingsArgs, load, rea
 use splay_engines::input::run_args::SeedingArgs;
 use splay_import::churn::availability::{AvailabilityMeasurement, TraceSelection, TraceSelectionError};
 use splay_model::churn::{ChurnSchedule, ChurnStatistics, ChurnTrace};
-use splay_model::quantity::{duration, positive_duration};
+use splay_model::quantity::{counted, duration, positive_duration};
 use splay_model::script::seconds_text;
 
 use super::table_options::UptimeArgs;
@@ -185,7 +185,7 @@ impl SpanArgs {
         let until = self.until.unwrap_or_else(|| trace.end());
         if self.interval.is_some_and(|length| until.as_micros() / length.as_micros().max(1) > MAX_INTERVALS) {
             return Err(Failure::Usage(format!(
-                "--interval makes more than {MAX_INTERVALS} of {}s",
+                "--interval is too short: it divides {}s into more than {MAX_INTERVALS} intervals",
                 seconds_text(until)
             )));
         }
@@ -236,12 +236,12 @@ fn check(args: &CheckArgs) -> Result<(), Failure> {
 fn summarize(trace: &ChurnTrace) -> String {
     let stats = ChurnStatistics::of(trace, None, Some(trace.end().max(Duration::from_secs(1))));
     format!(
-        "{}, population {} to {}, {} joins, {} leaves, the last event at {}s",
+        "{}, population {} to {}, {}, {}, last event at {}s",
         if stats.nodes == 1 { "1 node".to_owned() } else { format!("{} nodes", stats.nodes) },
         stats.population.min,
         stats.population.max,
-        stats.joins,
-        stats.leaves,
+        counted(stats.joins, "join"),
+        counted(stats.leaves, "leave"),
         seconds_text(ChurnSchedule::of(trace).end())
     )
 }

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use splay_model::churn::ChurnStatistics;
 use splay_model::churn::stats::Distribution;
+use splay_model::quantity::counted;
 
 /// Length of the bar of the interval with the greatest population.
 const BAR: usize = 30;
@@ -27,10 +28,13 @@ pub fn table(stats: &ChurnStatistics) -> String {
         ),
     );
     let graceful = if stats.graceful > 0 { format!(" ({} graceful)", stats.graceful) } else { String::new() };
-    field("events", format!("{} joins, {} leaves{graceful}", stats.joins, stats.leaves));
+    field(
+        "events",
+        format!("{}, {}{graceful}", counted(stats.joins, "join"), counted(stats.leaves, "leave")),
+    );
     let open = match stats.open_sessions {
         0 => String::new(),
-        open => format!("; {open} last beyond the end"),
+        open => format!("; {open} still open at the end"),
     };
     field("sessions", format!("{}{open}", spread(stats.sessions.as_ref(), " s", 1.0)));
     field("downtimes", spread(stats.downtimes.as_ref(), " s", 1.0));
@@ -85,7 +89,7 @@ nodes         2
 until         20 s
 population    1 to 2, mean 1.5, at the end 1
 events        3 joins, 2 leaves (1 graceful)
-sessions      2: min 5 s, median 7.5 s, mean 7.5 s, p90 10 s, max 10 s; 1 last beyond the end
+sessions      2: min 5 s, median 7.5 s, mean 7.5 s, p90 10 s, max 10 s; 1 still open at the end
 downtimes     1: min 5 s, median 5 s, mean 5 s, p90 5 s, max 5 s
 availability  2: min 75 %, median 87.5 %, mean 87.5 %, p90 100 %, max 100 %
 

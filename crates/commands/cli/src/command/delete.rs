@@ -28,7 +28,7 @@ pub fn execute(args: DeleteArgs) -> Result<ExitCode, Failure> {
     let mut failed = None;
     for id in &args.ids {
         match client.send_empty("DELETE", &format!("/jobs/{}/data", path_segment(id)), None::<&()>) {
-            Ok(()) => args.target.confirm(&format!("the logs and results of {id} are deleted"))?,
+            Ok(()) => args.target.confirm(&format!("deleted the logs and results of {id}"))?,
             Err(failure @ Failure::Refused { .. }) if args.ids.len() > 1 => {
                 print_status(&format!("{id}: {failure}"));
                 failed = Some(failure.status());

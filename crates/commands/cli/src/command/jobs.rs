@@ -9,7 +9,7 @@ use clap::Args;
 use splay_common::failure::Failure;
 use splay_common::shell::shell_line;
 use splay_model::groups::sizes_in_environment;
-use splay_model::quantity::size_text;
+use splay_model::quantity::{counted, size_text};
 use splay_overlay_svg::{Overlay, PictureKind};
 use splay_protocol::api::{
     Instance, InstanceState, Job, JobCounters, JobEventKind, JobKey, JobState, JobSummary, Kill, SeatHolder,
@@ -320,7 +320,7 @@ fn about(job: &Job, only: Option<&InstanceSet>, all: bool) -> String {
         );
     }
     let logs = &job.logs;
-    let mut lines = format!("{} lines, {}", logs.lines, size_text(logs.stored_bytes));
+    let mut lines = format!("{}, {}", counted(logs.lines, "line"), size_text(logs.stored_bytes));
     for (count, what) in [(logs.cut_lines, "not stored"), (logs.dropped_lines, "lost by splayds")] {
         if count > 0 {
             let _ = write!(lines, ", {count} {what}");
@@ -434,9 +434,7 @@ fn instances(job: &Job, only: Option<&InstanceSet>, all: bool) -> String {
         let _ = writeln!(text, "... and {} more (--instances shows all)", chosen.len() - shown);
     }
     if job.churn.is_some() {
-        text.push_str(
-            "Each row counts from the last start of its instance; --counters has the sums of the job.\n",
-        );
+        text.push_str("Each row counts from its instance's last start; --counters shows the job's totals.\n");
     }
     text
 }

@@ -100,7 +100,7 @@ pub fn execute(args: LibsArgs) -> Result<ExitCode, Failure> {
             let found: Vec<&NativeLib> = libs.iter().filter(|lib| lib.sha256.starts_with(&sha256)).collect();
             let [lib] = found.as_slice() else {
                 let what = if found.is_empty() { "no library" } else { "several libraries" };
-                return Err(Failure::NotFound(format!("{what} with a digest that begins `{sha256}`")));
+                return Err(Failure::NotFound(format!("{what} with a digest that starts with `{sha256}`")));
             };
             client.send_empty("DELETE", &format!("/native/{}", lib.sha256), None::<&()>)?;
             args.target.confirm(&format!("library {} removed", lib.name))?;

@@ -242,7 +242,7 @@ pub fn log_out(args: LogoutArgs) -> Result<ExitCode, Failure> {
         Ok(()) => print_status(&format!("logged out of {name}")),
         // The session is removed from the file; at the controller it expires.
         Err(error) => print_status(&format!(
-            "{name} is forgotten here, but the session stays valid until it expires: {error}"
+            "removed {name} from this machine, but the session stays valid until it expires: {error}"
         )),
     }
     Ok(ExitCode::SUCCESS)

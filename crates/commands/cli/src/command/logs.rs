@@ -185,7 +185,7 @@ fn follow(
                     out.flush()?;
                 }
             }
-            JobUpdate::ControllerLost(why) => print_status(&format!("{why}; asking again")),
+            JobUpdate::ControllerLost(why) => print_status(&format!("{why}; retrying")),
             JobUpdate::ControllerBack => print_status("reconnected to the controller"),
             JobUpdate::LinesEnd => {
                 out.flush()?;

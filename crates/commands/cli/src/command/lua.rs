@@ -68,7 +68,9 @@ pub fn execute(args: LuaArgs) -> Result<ExitCode, Failure> {
     let script = words.next();
     if args.interactive {
         if script.as_deref() == Some("-") {
-            return Err(Failure::Usage("-i reads standard input itself: name the script's file".to_owned()));
+            return Err(Failure::Usage(
+                "-i needs standard input for the prompt, so pass the script as a file".to_owned(),
+            ));
         }
         let program = match (&script, args.code.is_empty()) {
             (None, true) => Program::from_source("stdin", b"", current_folder())?,

@@ -139,7 +139,7 @@ fn module_name(path: &Path) -> Result<String, Failure> {
     } else {
         return Ok(name.to_owned());
     };
-    Err(Failure::Usage(format!("no application can be called `{name}`: {reason}")))
+    Err(Failure::Usage(format!("cannot name an application `{name}`: {reason}")))
 }
 
 /// Module names that LuaJIT itself uses.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::Args;
 use splay_common::failure::{Failure, print_status};
 use splay_model::node::is_loopback;
-use splay_model::quantity::size_text;
+use splay_model::quantity::{counted, size_text};
 use splay_protocol::api::{ChangeSplayd, Health, MachineStatus, Splayd, SplaydChange, SplaydState};
 
 use crate::testbed::client::{Client, is_temporary, path_segment};
@@ -247,7 +247,7 @@ fn wait_until_empty(client: &Client, path: &str, mut splayd: Splayd) -> Result<S
     while splayd.used_instances > 0 {
         if splayd.used_instances != told {
             told = splayd.used_instances;
-            print_status(&format!("{told} seats of {} are in use", splayd.name));
+            print_status(&format!("{} still has {} in use", splayd.name, counted(told, "seat")));
         }
         thread::sleep(CHECK_INTERVAL);
         match client.get(path) {

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use splay_common::failure::{Failure, print_status};
-use splay_model::quantity::size_text;
+use splay_model::quantity::{counted, size_text};
 use splay_protocol::api::ResultFile;
 use splay_protocol::session::Ending;
 use splay_reporters::instance_set::InstanceSet;
@@ -66,7 +66,7 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
                 Err(why) => missing.add(file.position, &file.path, &why),
             }
         }
-        print_status(&format!("{count} files, {} in {}", size_text(bytes), folder.display()));
+        print_status(&format!("{}, {} in {}", counted(count, "file"), size_text(bytes), folder.display()));
     }
     if args.output.is_none() || args.target.json {
         args.target.show(&files, |files| list(files, job.removed_at))?;
@@ -80,7 +80,9 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
     let with_files: BTreeSet<u32> = files.iter().map(|file| file.position).collect();
     let lost = job.members.iter().filter(|member| member.ending == Some(Ending::Lost));
     for position in lost.map(|member| member.position).filter(|position| with_files.contains(position)) {
-        print_status(&format!("instance {position} was lost: its files have only what had reached the disk"));
+        print_status(&format!(
+            "instance {position} was lost: its files contain only what had reached the disk"
+        ));
     }
     if missing.is_empty() {
         return Ok(ExitCode::SUCCESS);
@@ -93,7 +95,10 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
         print_status(&line);
     }
     if missing.unnamed > 0 || missing.uncertain {
-        print_status(&format!("the controller does not have all names: `splay job {}` has reasons", args.id));
+        print_status(&format!(
+            "the controller doesn't know the name of every missing file; `splay job {}` shows why",
+            args.id
+        ));
     }
     Ok(ExitCode::from(STATUS_MISSING_RESULTS))
 }

@@ -170,7 +170,7 @@ impl FileResult {
             Some(EndReason::Exit(status)) => {
                 Some(format!("ended with os.exit({status}) before all tests had run"))
             }
-            Some(EndReason::Finished) => Some("ran no test: does it end with test.run()?".to_owned()),
+            Some(EndReason::Finished) => Some("ran no tests: does it end with test.run()?".to_owned()),
             Some(EndReason::Error(message)) => Some(message),
             Some(EndReason::Memory) => Some("not enough memory".to_owned()),
             Some(EndReason::Stopped | EndReason::Lost) => Some("interrupted".to_owned()),

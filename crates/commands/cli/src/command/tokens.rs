@@ -147,7 +147,7 @@ pub fn execute_join(args: JoinTokensArgs) -> Result<ExitCode, Failure> {
                 if let Ok(JoinToken { url, .. }) = created.join.parse()
                     && controller_address(&url).is_some_and(|(host, _)| is_loopback(host))
                 {
-                    print_status(&format!("it leads to {url}; other machines need a token with --url"));
+                    print_status(&format!("it points to {url}; other machines need a token with --url"));
                 }
             }
             args.target.show(&created, |created| format!("{}\n", created.join))?;

@@ -14,7 +14,7 @@ use splay_engines::input::topology::{
     check_generator_units, parse_topology_file, read_topology, read_topology_file,
 };
 use splay_import::latency::named_csv;
-use splay_model::quantity::{rate_text, share_text, short_duration_text};
+use splay_model::quantity::{counted, rate_text, share_text, short_duration_text};
 use splay_model::statistics::median;
 use splay_model::topology::{Generator, Graph, Matrix, Route, Routes, Topology};
 use splay_overlay_svg::topology as topology_picture;
@@ -380,10 +380,16 @@ impl Summary {
     }
 
     fn in_one_line(&self) -> String {
-        let mut line = format!("{} sites", self.sites);
+        let mut line = counted(self.sites, "site");
         // Writing into memory cannot fail.
         if self.kind == "graph" {
-            let _ = write!(line, ", {} vertices, {} links{}", self.vertices, self.links, self.one_way_text());
+            let _ = write!(
+                line,
+                ", {} vertices, {}{}",
+                self.vertices,
+                counted(self.links, "link"),
+                self.one_way_text()
+            );
         }
         for (name, rates) in self.host_rates() {
             let _ = write!(line, ", {name} {rates}");

@@ -16,6 +16,7 @@ use splay_engines::run::preflight;
 use splay_engines::run::reservation::{Reservation, Reservations};
 use splay_experiment::TemporaryTestbed;
 use splay_machines::{MachineArgs, NetworkArgs};
+use splay_model::quantity::counted;
 
 use crate::testbed::print;
 use crate::testbed::sessions::{self, Session, Sessions};
@@ -230,11 +231,13 @@ fn wait_for_end(
     let session = SavedSession::save(testbed, args.machines_name())?;
     let (splayds, seats) = (testbed.splayd_count(), testbed.splayd_count() * args.seats as usize);
     print_status(&format!(
-        "a testbed of {splayds} splayds with {seats} seats; its files are in {}",
+        "a testbed of {} with {}; its files are in {}",
+        counted(splayds, "splayd"),
+        counted(seats, "seat"),
         testbed.folder.path.display()
     ));
     print_status(&format!(
-        "you are its administrator: this is the controller `{}` of `splay login`",
+        "you are logged in as its administrator; `splay login` lists this controller as `{}`",
         session.name
     ));
     print_status("try `splay submit chord -n 50 --wait` in another terminal, `splay nodes`, `splay --help`");
@@ -246,7 +249,7 @@ fn wait_for_end(
             testbed.controller.url, testbed.controller.session.token
         ));
     }
-    print_status("Ctrl-C ends it");
+    print_status("press Ctrl-C to stop it");
     print(&format!("{}\n", testbed.controller.url))?;
     let mut is_empty = false;
     while !stopped() {
@@ -259,7 +262,7 @@ fn wait_for_end(
         }
         std::thread::sleep(POLL_INTERVAL);
     }
-    print_status("ending the testbed");
+    print_status("stopping the testbed");
     Ok(ExitCode::SUCCESS)
 }
 
@@ -282,7 +285,7 @@ fn run(
         .env("SPLAY_MACHINES", machines)
         .env("SPLAY_UP", &testbed.folder.path)
         .spawn()
-        .map_err(|error| Failure::NotFound(format!("run `{}`: {error}", words[0])))?;
+        .map_err(|error| Failure::NotFound(format!("cannot run `{}`: {error}", words[0])))?;
     let mut stop_requested = false;
     loop {
         if let Ok(Some(status)) = child.try_wait() {

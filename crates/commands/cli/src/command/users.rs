@@ -166,7 +166,7 @@ pub fn execute(args: UsersArgs) -> Result<ExitCode, Failure> {
         Some(Action::Role { name, role }) => {
             let change = ChangeUser { role: Some(role.into()), ..ChangeUser::default() };
             client.send_empty("PATCH", &format!("/users/{}", path_segment(&name)), Some(&change))?;
-            target.confirm(&format!("{name} is {} now", word(role.into())))?;
+            target.confirm(&format!("{name}'s role is now {}", word(role.into())))?;
         }
         Some(Action::Limit { name, seats, seat_hours }) => {
             let change = ChangeUser { max_seats: seats, max_seat_hours: seat_hours, ..ChangeUser::default() };
@@ -179,7 +179,7 @@ pub fn execute(args: UsersArgs) -> Result<ExitCode, Failure> {
             target.confirm(&if limits.is_empty() {
                 format!("{name} has no limit now")
             } else {
-                format!("{name} may {} now", limits.join(" and "))
+                format!("{name} may now {}", limits.join(" and "))
             })?;
         }
         Some(Action::Me) => {

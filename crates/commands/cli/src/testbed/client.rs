@@ -156,8 +156,7 @@ impl Client {
         match serde_json::from_str::<ErrorBody>(&text) {
             Ok(body) => Err(Failure::Refused { code: body.error.code, message: body.error.message }),
             Err(_) => {
-                let message =
-                    format!("answers {status} instead of a controller's response: is it a controller?");
+                let message = format!("unexpected response ({status}); is this a SPLAY controller?");
                 Err(Failure::Controller { url: self.url.clone(), message })
             }
         }
@@ -171,11 +170,13 @@ impl Client {
 /// Names the limit of a controller that an upload exceeds.
 fn exceeded_limit(controller: &Health, files: usize, bytes: u64) -> Option<String> {
     if let Some(most) = controller.max_upload_files.filter(|most| files > *most as usize) {
-        return Some(format!("{files} files are too many: this controller accepts {most}"));
+        return Some(format!("too many files ({files}): this controller accepts at most {most}"));
     }
     let most = controller.max_upload_bytes.filter(|most| bytes > *most)?;
     let (bytes, most) = size_and_limit_text(bytes, most);
-    Some(format!("{bytes} are too much: this controller accepts {most} (its option max_upload_bytes)"))
+    Some(format!(
+        "the upload is too large ({bytes}): this controller accepts at most {most} (max_upload_bytes)"
+    ))
 }
 
 /// Whether a later attempt may succeed: the controller is unreachable or shuts down.
@@ -255,10 +256,13 @@ mod tests {
         .unwrap();
         let exceeded = |files, bytes| exceeded_limit(&controller, files, bytes);
         assert_eq!(exceeded(10_000, 64 << 20), None);
-        assert_eq!(exceeded(10_001, 7).unwrap(), "10001 files are too many: this controller accepts 10000");
+        assert_eq!(
+            exceeded(10_001, 7).unwrap(),
+            "too many files (10001): this controller accepts at most 10000"
+        );
         assert_eq!(
             exceeded(1, (64 << 20) + 9).unwrap(),
-            "67108873 bytes are too much: this controller accepts 67108864 bytes (its option max_upload_bytes)"
+            "the upload is too large (67108873 bytes): this controller accepts at most 67108864 bytes (max_upload_bytes)"
         );
     }
 

@@ -10,6 +10,7 @@ use splay_common::failure::{
     Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_UNDECIDED, print_status,
 };
 use splay_common::interrupt;
+use splay_model::quantity::counted;
 use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill};
 use splay_report::checks::{CheckState, Checks};
 
@@ -111,7 +112,7 @@ impl JobWatch {
                     self.line(&line)?;
                     over = over.map(|_| Instant::now());
                 }
-                Some(JobUpdate::ControllerLost(why)) => self.print_note(&format!("{why}; asking again")),
+                Some(JobUpdate::ControllerLost(why)) => self.print_note(&format!("{why}; retrying")),
                 Some(JobUpdate::ControllerBack) => self.print_note("reconnected to the controller"),
                 Some(JobUpdate::EventsEnd) => over = Some(Instant::now()),
                 Some(JobUpdate::LinesEnd) => open_lines = false,
@@ -176,7 +177,9 @@ impl JobWatch {
                 self.print_note(&move_text(*position, from, to));
             }
             JobEventKind::Limit { position, limit, allowed, reached } => {
-                self.print_note(&format!("instance {position} met {limit}: {reached} of {allowed}"));
+                self.print_note(&format!(
+                    "instance {position} hit the limit {limit}: {reached} of {allowed}"
+                ));
             }
             JobEventKind::Note { text } => self.print_note(text),
             JobEventKind::Started { .. } | JobEventKind::InstanceEnded { .. } => {}
@@ -205,7 +208,7 @@ impl JobWatch {
             let reason = "splay submit was interrupted".to_owned();
             let kill = Kill { reason, ..Kill::default() };
             self.client.send_empty("POST", &format!("/jobs/{}/kill", path_segment(&self.id)), Some(&kill))?;
-            self.print_note(&format!("killing job {} (Ctrl-C again: do not wait)", self.id));
+            self.print_note(&format!("killing job {} (press Ctrl-C again to stop waiting)", self.id));
             return Ok(None);
         }
         print_status(&goes_on_text(&self.id));
@@ -292,10 +295,10 @@ fn progress(job: &Job) -> String {
         job.summary.instances
     );
     if !splayds.is_empty() {
-        text.push_str(&format!(" on {} splayds", splayds.len()));
+        text.push_str(&format!(" on {}", counted(splayds.len(), "splayd")));
     }
     if running > 0 {
-        text.push_str(&format!(", {running} run"));
+        text.push_str(&format!(", {running} running"));
     }
     if !job.summary.why.is_empty() {
         text.push_str(&format!(" ({})", job.summary.why));

@@ -56,10 +56,10 @@ fn the_prompt_steps_in_both_directions() {
 fn a_step_that_finds_nothing_stays() {
     let workspace = recorded(&["-n3"]);
     for (command, error) in [
-        (":next ad", "no such event until the end of the run at 9s"),
+        (":next ad", "no such event before the run ended at 9s"),
         (":back 1 add", "no such event so far"),
-        (":until sum > 99", "it does not hold"),
-        (":watch job.position", "it does not change"),
+        (":until sum > 99", "the expression never became true"),
+        (":watch job.position", "the value never changed"),
         (":until sum.x", "attempt to index"),
         (":until sum = 3", "expected near '='"),
         (":next 4", "not an instance number from 1 to 3"),

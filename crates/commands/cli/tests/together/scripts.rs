@@ -41,7 +41,7 @@ fn rules_that_cannot_apply_are_refused() {
         ("at 1s join 1 of b", "only 1 of the 3 members"),
         ("at 1s join 4 of b", "there are 3 nodes"),
         ("at 1s leave 1 of a\nat 2s leave 1", "needs `of GROUP`"),
-        ("from 1s to 2s leave 1 of a churn 1 of b", "a rule has one group"),
+        ("from 1s to 2s leave 1 of a churn 1 of b", "a rule can name only one group"),
         ("at 0s set replacement ratio 50%\nat 1s leave 1", "groups keep their members"),
     ] {
         let error = splay(&workspace, "sim app.lua --groups a=2,b=3 --churn", &[script]).ended(4).err;

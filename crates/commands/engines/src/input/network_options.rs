@@ -268,7 +268,7 @@ impl NetworkOptions {
         let Queues { packets: queue_packets, is_fifo } = self.queues.queues();
         if is_fifo && tcp == TcpModel::Ideal {
             return Err(Failure::Usage(
-                "--queueing fifo needs --tcp linux: ideal connections fill no queue".into(),
+                "--queueing fifo needs --tcp linux: ideal connections never fill a queue".into(),
             ));
         }
         let placed = match &base {

@@ -184,7 +184,7 @@ impl PausedSimulation {
                     self.instance = number;
                     Ok(Vec::new())
                 }
-                _ => Err(format!("there are instances 1 to {}", self.run.simulation().instances())),
+                _ => Err(format!("expected an instance from 1 to {}", self.run.simulation().instances())),
             },
             "globals" => {
                 self.evaluate(inspect::GLOBALS);
@@ -214,11 +214,11 @@ impl PausedSimulation {
                 }
             }
             "until" | "watch" if rest.is_empty() => Err(format!(":{name} needs a Lua expression")),
-            "until" => {
-                self.follow(rest, "it does not hold", |_, value| !matches!(value, "" | "nil" | "false"))?
-            }
-            "watch" => self.follow(rest, "it does not change", |first, value| first != Some(value))?,
-            _ => Err(format!("no command :{name}; :help lists them")),
+            "until" => self.follow(rest, "the expression never became true", |_, value| {
+                !matches!(value, "" | "nil" | "false")
+            })?,
+            "watch" => self.follow(rest, "the value never changed", |first, value| first != Some(value))?,
+            _ => Err(format!("unknown command :{name}; :help lists the commands")),
         };
         match self.run.end_command(start)?.map_or(lines, Err) {
             Ok(lines) => {
@@ -295,7 +295,7 @@ impl PausedSimulation {
             return Ok(Err(text));
         }
         self.run.go_to(start)?;
-        Ok(Err(format!("{missing} until the end of the run at {at}")))
+        Ok(Err(format!("{missing} before the run ended at {at}")))
     }
 
     fn evaluate(&mut self, code: &str) {

@@ -43,7 +43,7 @@ pub fn evaluate(
     while !reported.try_iter().any(|report| matches!(report, EvaluationReport::Over(_))) && worker.run_ready()
     {
     }
-    let text = "this waits, and virtual time stands still: start it with events.thread, then :go TIME. \
+    let text = "this code waits, but virtual time is stopped: start it with events.thread, then :go TIME. \
                 If a fault has paused the instance, use :exposed or :watch";
     EvaluationOutcome::Error(text.to_owned())
 }

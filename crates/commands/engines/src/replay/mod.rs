@@ -195,7 +195,7 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let instance = args.instance.as_ref().map_or(1, |set| set.last());
     let (setup, header, folders) = Setup::open(args)?;
     if instance > header.instances {
-        let text = format!("--instance names instance {instance}, and there are {}", header.instances);
+        let text = format!("--instance names instance {instance}, but the run has only {}", header.instances);
         return Err(Failure::Usage(text));
     }
     if let Some(until) = args.until {

@@ -57,7 +57,7 @@ pub unsafe fn restore(
     }
     print_status(&match short_list(edited) {
         Some(names) => format!(
-            "{names} has changed since it was recorded, and your version runs; --saved runs the recorded one"
+            "{names} has changed since it was recorded; running your version (use --saved for the recorded one)"
         ),
         None => "running the program saved in the recording".to_owned(),
     });
@@ -88,7 +88,8 @@ fn enter(folder: &Path) -> Result<(), Failure> {
 /// Reads a recording without a trailer. It needs the user's files, and gets the bundled ones of its release.
 fn from_command_line(recording: &Path, header: &Header) -> Result<(RunSpec, TemporaryFolder), Failure> {
     let mut args = SimArgs::from_words(header.command_line.get(2..).unwrap_or_default()).map_err(|_| {
-        let source = io::Error::new(io::ErrorKind::InvalidData, "its command line is not one of splay sim");
+        let source =
+            io::Error::new(io::ErrorKind::InvalidData, "its command line is not a valid `splay sim` command");
         Failure::Recording { path: recording.to_owned(), source }
     })?;
     args.world.seeding.chosen = Some(header.seed.seeding);

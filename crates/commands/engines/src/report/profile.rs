@@ -28,7 +28,7 @@ const MIN_WIDTH: f64 = 0.4;
 pub fn write(profile: &Profile, results: &Results) -> Result<(), Failure> {
     let all: u64 = profile.values().sum();
     if all == 0 {
-        print_status("profile: no sample: the programs took less than a millisecond");
+        print_status("profile: no samples, because the program ran for less than a millisecond");
         return Ok(());
     }
     results.write(PICTURE, flame_graph(profile, all).as_bytes())?;

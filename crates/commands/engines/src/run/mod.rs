@@ -204,7 +204,9 @@ pub fn place_instances(
 /// Rejects more nodes than there are ports.
 fn check_size(churn: Option<&ExpandedChurn>) -> Result<(), Failure> {
     match churn.map(|churn| churn.trace.nodes()).filter(|&nodes| nodes > u32::from(u16::MAX)) {
-        Some(nodes) => Err(Failure::Usage(format!("--churn: {nodes} nodes, and a run has at most 65535"))),
+        Some(nodes) => {
+            Err(Failure::Usage(format!("--churn: {nodes} nodes, but a run can have at most 65535")))
+        }
         None => Ok(()),
     }
 }

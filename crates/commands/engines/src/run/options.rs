@@ -155,6 +155,6 @@ mod tests {
     #[test]
     fn only_instances_that_exist() {
         let error = resolve(&["app.lua", "-n", "3", "--only", "2,4"]).unwrap_err();
-        assert_eq!(error.to_string(), "--only names instance 4, and there are 3");
+        assert_eq!(error.to_string(), "--only names instance 4, but the run has only 3");
     }
 }

@@ -214,7 +214,10 @@ impl Shared {
             return Err("the run was started by a different version of splay".to_owned());
         }
         if !(1..=self.instances).contains(&instance) {
-            return Err(format!("no instance {instance}: {} has 1 to {}", self.app, self.instances));
+            return Err(format!(
+                "no instance {instance}: {} has instances 1 to {}",
+                self.app, self.instances
+            ));
         }
         let mut state = self.state();
         if let Some(reason) = state.ended.get(&instance) {

@@ -94,7 +94,7 @@ pub fn describe_difference(difference: &Difference, who: [&str; 2]) -> String {
         Some(entry) => format!(" at {:.6} s", entry.at as f64 / 1e9),
         None => String::new(),
     };
-    let mut text = format!("they differ from entry {} on{place}", difference.number);
+    let mut text = format!("they first differ at entry {}{place}", difference.number);
     for (entry, who) in sides {
         let entry = entry.as_ref().map_or("no further entry".to_owned(), format_entry);
         text.push_str(&format!("\n  {who:<11} {entry}"));

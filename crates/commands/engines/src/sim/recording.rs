@@ -52,14 +52,14 @@ impl Header {
             format!("{}\n{difference}", release::explain(&self.version, "this recording"))
         } else if self.lua_states.is_none() && self.instances > release::MAX_INSTANCES_WITH_EARLIER_HEAPS {
             format!(
-                "release {0} made this recording, and with this many instances `pairs` had another order there. If the program \
-                 depends on that order, use release {0} for an exact repetition\n{difference}",
+                "release {0} made this recording, and with this many instances its `pairs` used a different order. If the program \
+                 depends on that order, use release {0} to repeat the run exactly\n{difference}",
                 self.version
             )
         } else if self.version != RELEASE {
             format!(
                 "release {0} made this recording, and SPLAY's runtime or models have changed since. `splay replay --list` \
-                 shows everything in it; use release {0} for an exact repetition\n{difference}",
+                 shows everything in it; use release {0} to repeat the run exactly\n{difference}",
                 self.version
             )
         } else {

@@ -34,6 +34,6 @@ pub const MAX_INSTANCES_WITH_EARLIER_HEAPS: u32 = 64;
 pub fn explain(version: &str, what: &str) -> String {
     format!(
         "release {version} made {what}; later ones have corrected the model of networks, files and processors, and the \
-         shipped programs (see the changelog). Use release {version} for an exact repetition"
+         shipped programs (see the changelog). Use release {version} to get exactly the same results"
     )
 }

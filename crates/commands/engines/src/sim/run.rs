@@ -79,7 +79,7 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     if task.output.profile {
         if spec.jit {
             warn(
-                "samples interrupt compiled code, so with --jit a profiled run can have another order of `pairs`",
+                "samples interrupt compiled code, so with --jit a profiled run may see a different `pairs` order",
             );
         }
         start_profiler().map_err(Failure::system("start the profiler"))?;

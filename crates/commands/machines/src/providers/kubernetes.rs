@@ -84,7 +84,7 @@ impl Pods {
                 "--overrides" => {
                     let patch = serde_json::from_str::<Map<String, Value>>(&value()?);
                     pods.overrides =
-                        patch.map_err(|error| format!("--overrides is no JSON object: {error}"))?.into();
+                        patch.map_err(|error| format!("--overrides is not a JSON object: {error}"))?.into();
                 }
                 _ => pods.options.push(word),
             }

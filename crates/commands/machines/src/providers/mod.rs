@@ -114,7 +114,7 @@ impl Provider {
         let options = || match shlex::split(rest) {
             None => Err("a quote is not closed".to_owned()),
             Some(words) if words.first().is_some_and(|word| !word.starts_with('-')) => {
-                Err(format!("`{}` is no option: write 'slurm:-N 4' or 'kubernetes:--pods 4'", words[0]))
+                Err(format!("`{}` is not an option: write 'slurm:-N 4' or 'kubernetes:--pods 4'", words[0]))
             }
             Some(words) => Ok(words),
         };
@@ -187,7 +187,7 @@ pub fn detached(program: impl AsRef<OsStr>, at_end: Option<Signal>) -> Command {
 pub fn start_error(command: &Command, error: &io::Error) -> String {
     let program = command.get_program().to_string_lossy();
     let advice = match &*program {
-        _ if error.kind() != io::ErrorKind::NotFound => return format!("start {program}: {error}"),
+        _ if error.kind() != io::ErrorKind::NotFound => return format!("cannot start {program}: {error}"),
         "ssh" => "on Debian: apt install openssh-client",
         "kubectl" => "on Debian: apt install kubernetes-client",
         "salloc" | "sbatch" | "srun" | "scontrol" => {
@@ -217,10 +217,10 @@ mod tests {
         for (text, reason) in [
             ("node1", "must be ssh:"),
             ("ssh", "names no host"),
-            ("ssh:a,-oProxyCommand=x", "`-oProxyCommand=x` is no name of a host"),
-            ("ssh:a;b", "`a;b` is no name of a host"),
-            ("ssh:@missing.txt", "read `missing.txt`"),
-            ("slurm:4", "`4` is no option"),
+            ("ssh:a,-oProxyCommand=x", "`-oProxyCommand=x` is not a host name"),
+            ("ssh:a;b", "`a;b` is not a host name"),
+            ("ssh:@missing.txt", "cannot read `missing.txt`"),
+            ("slurm:4", "`4` is not an option"),
             ("slurm:-J 'a", "quote"),
             ("kubernetes:--pods 0", "--pods"),
             ("kubernetes:--image", "--image needs a value"),

@@ -15,7 +15,8 @@ const SHELL_VARIABLE: &str = "SPLAY_SSH";
 pub fn parse(text: &str) -> Result<Vec<String>, String> {
     let mut names = match text.strip_prefix('@') {
         Some(path) => {
-            let text = std::fs::read_to_string(path).map_err(|error| format!("read `{path}`: {error}"))?;
+            let text =
+                std::fs::read_to_string(path).map_err(|error| format!("cannot read `{path}`: {error}"))?;
             names_in_file(&text).map_err(|error| format!("{path}:{error}"))?
         }
         None => text
@@ -47,7 +48,7 @@ fn checked(name: &str) -> Result<String, String> {
     if name.chars().all(is_allowed) && !name.starts_with('-') {
         Ok(name.to_owned())
     } else {
-        Err(format!("`{name}` is no name of a host: write HOST, USER@HOST or ssh://USER@HOST:PORT"))
+        Err(format!("`{name}` is not a host name: write HOST, USER@HOST or ssh://USER@HOST:PORT"))
     }
 }
 
@@ -90,6 +91,6 @@ mod tests {
             parse(&format!("@{}", file.path().display()))
         };
         assert_eq!(read("\u{feff}# rack 1\r\na\r\na\n\n ann@b # slow\nc").unwrap(), ["a", "ann@b", "c"]);
-        assert!(read("a\nb slots=4\n").unwrap_err().contains(":2: `b slots=4` is no name"));
+        assert!(read("a\nb slots=4\n").unwrap_err().contains(":2: `b slots=4` is not a host name"));
     }
 }

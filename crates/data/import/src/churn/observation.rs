@@ -59,7 +59,7 @@ pub(super) fn read(
     }
     let first = &table.rows[0];
     if text.trim_start().starts_with(['{', '[', '<']) {
-        return Err(first.error("file", "is JSON or XML, and no table: save the measurement as CSV"));
+        return Err(first.error("file", "is JSON or XML, not a table: save the measurement as CSV"));
     }
     let mut columns = table.columns()?;
     if !table.has_header && columns.len() == FAILURE_TRACE.len() {

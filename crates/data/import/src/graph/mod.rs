@@ -190,7 +190,7 @@ impl RawGraph {
         }
         let ends = |edge: &RawEdge| {
             let end = |name: &str, id: &str| {
-                let problem = || edge.origin.wrong(format!("`{name}` is `{id}`, which is no node"));
+                let problem = || edge.origin.wrong(format!("`{name}` is `{id}`, which is not a node"));
                 numbers.get(id).copied().ok_or_else(problem)
             };
             Ok((end("source", &edge.source)?, end("target", &edge.target)?))

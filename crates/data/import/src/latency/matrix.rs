@@ -226,7 +226,8 @@ impl Layout {
         if !sites.is_sorted_by_key(|(_, column)| *column)
             && let Some((row, _)) = sites.iter().find(|(row, own)| !is_zero(row.cell(*own)))
         {
-            let problem = "the columns have another order than the rows, and its delay to itself is not 0";
+            let problem =
+                "the columns are in a different order from the rows, and its delay to itself is not 0";
             return Err(row.error(format!("row `{}`", row.cell(labels)), problem));
         }
         Ok(sites)

@@ -16,7 +16,7 @@ use std::collections::HashMap;
 use splay_model::topology::{Matrix, Topology, TopologyError};
 
 use crate::table::header::Header;
-use crate::table::{Reading, Row, Table, TableError};
+use crate::table::{Reading, Row, Table, TableError, counted};
 use links::Links;
 use list::List;
 use matrix::Layout;
@@ -112,12 +112,12 @@ impl Latencies {
         let Some([one, other]) = first_unknown.map(|ends| ends.map(|site| self.name(site))) else {
             return Ok(());
         };
-        let mut problem = format!("neither direction between sites {one} and {other} is known");
+        let mut problem = format!("no latency is given between sites {one} and {other}");
         if let Some(question) = ask_about_spellings(&self.names) {
             problem = format!("{question} {problem}");
         }
         if unknown > 1 {
-            problem.push_str(&format!(", nor that of {} further pairs", unknown - 1));
+            problem.push_str(&format!(", or for {}", counted(unknown - 1, "other pair")));
         }
         Err(TopologyError::new(None, "latencies", problem))
     }

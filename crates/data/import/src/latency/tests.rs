@@ -95,7 +95,7 @@ fn matrices_as_programs_write_them() {
 fn doubtful_matrices_are_named() {
     for (text, reported) in [
         ("# unit: parsec\n0,1\n1,0", "line 1: unit: `parsec` is not a unit of time"),
-        (",a,b\nb,0,1\na,1,0", "line 2: row `b`: the columns have another order than the rows"),
+        (",a,b\nb,0,1\na,1,0", "line 2: row `b`: the columns are in a different order from the rows"),
         (",40,50\n40,0,9\n50,9,0", "line 1: table: 2 readings fit"),
         ("about 0,20.5,30.25\n20.5,0,41\n30.25,41,0", "line 1: row 1, column 1: `about 0` is not a number"),
         ("hello world\n", "line 1: table: 1 row of 2 columns (`hello`, `world`) is not"),
@@ -230,7 +230,10 @@ fn two_readings_are_a_question() {
         ("from,to,ms\na,b,1.5\na,c,\"2,5\"\n", "which one begins the decimals?"),
         ("from,to,ms\na,b,\"1,500\"\n", "may have thousands or decimals"),
         ("from,to,latency\na,b,1\na,c,5 ms\n", "has no unit, and other values have one"),
-        ("from,to,ms\na,b,1\na,c,timeout\nb,c,\n", "sites a and c is known, nor that of 1 further pairs"),
+        (
+            "from,to,ms\na,b,1\na,c,timeout\nb,c,\n",
+            "no latency is given between sites a and c, or for 1 other pair",
+        ),
         ("from,to,ms\na,b,1'240.5\nb,a,5\nb,a,6\n", "write it without thousands separators"),
         ("from,to,ms\nParis,Rome,5\nPARIS,Oslo,5\n", "do `Paris` and `PARIS` name the same site?"),
         (",a,b,c\n,,ms,\na,0,1,2\n", "line 1: table: 3 rows of 4 columns (``, `a`, `b`, `c`) is not"),

@@ -93,7 +93,7 @@ fn graphml_of_two_kinds() {
     assert!((latency / 1.12e-3 - 1.0).abs() < 0.01, "{latency}");
     let bad = zoo.replace("target=\"1\"", "target=\"7\"");
     let error = parse(&bad).unwrap_err().to_string();
-    assert_eq!(error, "line 4: <edge source=\"0\">: `target` is `7`, which is no node");
+    assert_eq!(error, "line 4: <edge source=\"0\">: `target` is `7`, which is not a node");
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn parallel_links_have_no_order() {
         ("graph [\nnode [ name 1 ] ]", "line 2: node: `id` is missing"),
         (
             "graph [ node [ id 1 ]\nedge [ source 1 target 2 ] ]",
-            "line 2: edge 1 2: `target` is `2`, which is no node",
+            "line 2: edge 1 2: `target` is `2`, which is not a node",
         ),
     ] {
         let error = parse(bad).unwrap_err().to_string();

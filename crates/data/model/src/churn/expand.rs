@@ -293,7 +293,9 @@ impl<'a> Expander<'a> {
     fn count_events(&mut self, span: &SourceSpan, more: u64) -> Result<(), SourceError> {
         self.events = self.events.saturating_add(more);
         if self.events > MAX_EVENTS {
-            return Err(span.error(format!("with this, there are more than {MAX_EVENTS} starts and stops")));
+            return Err(
+                span.error(format!("this rule brings the total to more than {MAX_EVENTS} starts and stops"))
+            );
         }
         Ok(())
     }

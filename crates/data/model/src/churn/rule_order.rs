@@ -40,14 +40,10 @@ pub fn order_rules(script: &Script, options: &ExpandOptions) -> Result<OrderedRu
             && alone
         {
             if matches!(rule.action, ChurnAction::Stop(_)) {
-                wrong(&rule, "a stop is at an instant (`at`), not in a period", "it is at the end")?;
+                wrong(&rule, "`stop` takes a single time (`at`), not a period", "it is at the end")?;
                 rule.when = RuleTime::At(to);
             } else {
-                wrong(
-                    &rule,
-                    "a setting is made at an instant (`at`), not in a period",
-                    "it is at the beginning",
-                )?;
+                wrong(&rule, "`set` takes a single time (`at`), not a period", "it is at the beginning")?;
                 rule.when = RuleTime::At(from);
             }
         }

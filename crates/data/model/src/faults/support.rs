@@ -29,16 +29,18 @@ impl<S> Fault<S> {
         const FILES: &str = "in a real run, instances only have separate files with --sandbox";
         match self {
             Fault::Crash { mode: CrashMode::Silently, .. }
-            | Fault::Restart { mode: CrashMode::Silently, .. } => {
-                Some("only `splay sim` can do it silently; in a run the system closes the connections")
-            }
+            | Fault::Restart { mode: CrashMode::Silently, .. } => Some(
+                "only `splay sim` can do this silently; in a real run, the operating system closes the connections",
+            ),
             Fault::Bandwidth(..) => Some("only `splay sim` can change it; in a real run, use --topology"),
             Fault::FullBacklog(_) => {
-                Some("only `splay sim` can do it; in a run the system accepts connections")
+                Some("only `splay sim` can do this; in a real run, the operating system accepts connections")
             }
-            Fault::SlowNames(..) => Some("only `splay sim` can do it; in a run the system resolves names"),
+            Fault::SlowNames(..) => {
+                Some("only `splay sim` can do this; in a real run, the operating system resolves names")
+            }
             Fault::Twin(..) => Some("only `splay sim` can give two instances one address"),
-            Fault::SlowDisk(..) => Some("only `splay sim` can do it; a run uses real disks"),
+            Fault::SlowDisk(..) => Some("only `splay sim` can do this; a real run uses real disks"),
             _ if self.needs_sandbox() && !sandbox => Some(FILES),
             _ => None,
         }

@@ -86,17 +86,17 @@ fn errors_name_their_place() {
     let cases = [
         ("at 1s loss 5", 12, "expected a percentage between 0% and 100%"),
         ("at 1s loss 101%", 12, "expected a percentage between 0% and 100%"),
-        ("at 1s loss 5% between {1}", 26, "`and` was expected here"),
+        ("at 1s loss 5% between {1}", 26, "expected `and` here"),
         ("at 1s partition all", 20, "one side of a partition can't be `all`"),
         ("at 1s partition {1..3} from {3..5}", 7, "node 3 is on two sides of this partition"),
         ("at 1s partition rest from rest", 7, "only one part of a rule can be the rest"),
         ("at 1s pause {5..3}", 14, "this range ends before it begins"),
-        ("at 1s pause {0}", 14, "the number of a node, from 1, was expected, not `0}`"),
+        ("at 1s pause {0}", 14, "expected a node number (1 or more), found `0}`"),
         ("at 1s pause {3..12}", 7, "there is no node 12: the run has 9"),
-        ("at 1s pause left", 7, "the script has no group `left`: `group left = {1..5}` makes one"),
+        ("at 1s pause left", 7, "the script has no group `left`; define it with `group left = {1..5}`"),
         ("from 1s to 2s restart 1", 15, "restart is instantaneous, so it takes `at` and no duration"),
         ("at 1s slow {1} by 0.5 times", 19, "the factor must be between 1 and 1000000"),
-        ("at 1s clock of {1} late", 20, "`ahead` or `behind` or `fast` or `slow` was expected, not `late`"),
+        ("at 1s clock of {1} late", 20, "expected `ahead` or `behind` or `fast` or `slow`, found `late`"),
         (
             "at 1s bandwidth 10MB",
             17,
@@ -104,7 +104,7 @@ fn errors_name_their_place() {
         ),
         ("at 1s every 2s for 1s drop", 7, "`every` needs a period (`from ... to ...`)"),
         ("from 1s to 9s every 2s for 3s drop", 15, "each repetition would overlap the next"),
-        ("from 1s to 9s drop for 3s", 20, "`for` needs an instant (`at`): the rule has a period"),
+        ("from 1s to 9s drop for 3s", 20, "`for` only works with `at`, and this rule already has a period"),
         ("group rest = {1}", 7, "`rest` is a reserved word"),
     ];
     for (text, column, message) in cases {

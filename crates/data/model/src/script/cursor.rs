@@ -77,8 +77,8 @@ impl<'a> Cursor<'a> {
         let rest = self.rest();
         let word = rest.find(char::is_whitespace).map_or(rest, |end| &rest[..end]);
         let message = match word {
-            "" => format!("{wanted} was expected here"),
-            word => format!("{wanted} was expected, not `{word}`"),
+            "" => format!("expected {wanted} here"),
+            word => format!("expected {wanted}, found `{word}`"),
         };
         SourceError::at(self.number, self.original, self.at, self.at + word.len(), message)
     }

@@ -101,7 +101,7 @@ impl Cursor<'_> {
         let (amount, begin) = (self.amount()?, self.at);
         match self.of_group()? {
             Some(name) if *group.get_or_insert_with(|| name.clone()) != name => {
-                Err(self.error(begin, "a rule has one group: write a rule for each"))
+                Err(self.error(begin, "a rule can name only one group; write a separate rule for each"))
             }
             _ => Ok(amount),
         }

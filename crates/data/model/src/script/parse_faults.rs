@@ -33,7 +33,7 @@ impl Cursor<'_> {
         }
         let nodes = self.set()?;
         if matches!(nodes, NodeSelector::Rest) {
-            return Err(self.error(from, "a group cannot be the rest: there are no others here"));
+            return Err(self.error(from, "a group can't be defined as `rest`"));
         }
         Ok(NodeGroup { name, nodes, span: self.span(from) })
     }
@@ -62,7 +62,11 @@ impl Cursor<'_> {
             let length = self.length()?;
             when = match (when, repeat) {
                 (RuleTime::At(at), None) => RuleTime::During(at, at + length),
-                _ => return Err(self.error(to, "`for` needs an instant (`at`): the rule has a period")),
+                _ => {
+                    return Err(
+                        self.error(to, "`for` only works with `at`, and this rule already has a period")
+                    );
+                }
             };
         }
         let lasts = matches!(when, RuleTime::During(..)) && repeat.is_none();
@@ -112,7 +116,7 @@ impl Cursor<'_> {
             Some(_) => {
                 Err(self.error(begin, format!("a kind has at most {} characters", message_kind::MAX_BYTES)))
             }
-            None => Err(self.unexpected("a message kind, such as `push`,")),
+            None => Err(self.unexpected("a message kind such as `push`")),
         }
     }
 
@@ -123,7 +127,7 @@ impl Cursor<'_> {
         }
         self.word("step")?;
         self.blanks();
-        self.ordinal("the number of a step, from 1,").map(Some)
+        self.ordinal("a step number (1 or more)").map(Some)
     }
 
     /// Parses Lua code between backquotes.
@@ -369,7 +373,7 @@ impl Cursor<'_> {
             let number = self.node()?;
             return Ok(NodeSelector::Numbers(vec![(number, number)]));
         }
-        let wanted = "nodes, such as {1..5}, 10%, `rest` or a group,";
+        let wanted = "nodes (such as {1..5}, 10%, `rest` or a group)";
         let name = self.name().ok_or_else(|| self.unexpected(wanted))?;
         Ok(match name.to_ascii_lowercase().as_str() {
             "all" | "everyone" => NodeSelector::All,
@@ -412,7 +416,7 @@ impl Cursor<'_> {
     }
 
     fn node(&mut self) -> Parsed<u32> {
-        self.ordinal("the number of a node, from 1,")
+        self.ordinal("a node number (1 or more)")
     }
 
     /// Parses a whole number from 1.
@@ -511,7 +515,8 @@ pub fn check_names(groups: &[NodeGroup], rules: &[FaultRule]) -> Result<(), Sour
 fn known(groups: &[NodeGroup], set: &NodeSelector, span: &SourceSpan) -> Result<(), SourceError> {
     match set.group() {
         Some(name) if !groups.iter().any(|group| group.name == *name) => {
-            Err(span.error(format!("the script has no group `{name}`: `group {name} = {{1..5}}` makes one")))
+            Err(span
+                .error(format!("the script has no group `{name}`; define it with `group {name} = {{1..5}}`")))
         }
         _ => Ok(()),
     }

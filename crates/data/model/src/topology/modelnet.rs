@@ -110,7 +110,7 @@ pub(super) fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<Gra
             let missing = ends.iter().find(|(_, (_, vertex))| vertex.is_none());
             removed.add(|| {
                 let (name, number) = missing.map_or(("", 0), |(name, (number, _))| (*name, *number));
-                edge.wrong(format!("`{name}` is {number}, which is no vertex's int_idx"))
+                edge.wrong(format!("`{name}` is {number}, but no vertex has that int_idx"))
             });
             continue;
         };

@@ -144,7 +144,7 @@ fn modelnet_files_lose_machines() {
     let (mut routes, warnings) = with_warnings(text);
     assert_eq!(routes.graph().sites(), [0, 1, 2]);
     assert_eq!(routes.route(0, 2).unwrap().latency, ms(18));
-    let expected = "line 5: <edge int_idx=\"1\">: `int_dst` is 2, which is no vertex's int_idx (2 such edges have no effect)";
+    let expected = "line 5: <edge int_idx=\"1\">: `int_dst` is 2, but no vertex has that int_idx (2 such edges have no effect)";
     assert_eq!(warnings, [expected]);
 }
 

@@ -150,7 +150,7 @@ impl FollowedJob<'_> {
                 }
                 Ok(JobUpdate::EventsEnd | JobUpdate::LinesEnd) => open_streams -= 1,
                 Ok(JobUpdate::Failed(failure)) => return Err(failure),
-                Ok(JobUpdate::ControllerLost(why)) => print_status(&format!("{why}; asking again")),
+                Ok(JobUpdate::ControllerLost(why)) => print_status(&format!("{why}; retrying")),
                 Ok(JobUpdate::ControllerBack | JobUpdate::Interrupt) | Err(_) => {}
             }
             if Instant::now() >= next_tick {

@@ -35,7 +35,7 @@ pub fn prepare(target: &Target, command: &RunCommand) -> Result<(Scenario, RunSp
     let files = job_files::collect(&spec.app, read_program(&spec.app)?, &command.files)?;
     if files.bytes > MAX_UPLOAD_BYTES {
         let (size, limit) = (size_text(files.bytes), size_text(MAX_UPLOAD_BYTES));
-        return Err(Failure::Usage(format!("--file: the files have {size}, and at most {limit} are sent")));
+        return Err(Failure::Usage(format!("--file: the files total {size}, but the limit is {limit}")));
     }
     let submission = submission(&spec, &scenario)?;
     Ok((scenario, spec, Submit { submission, app: files.app, files: files.files, native: Vec::new() }))

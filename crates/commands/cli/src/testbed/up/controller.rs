@@ -97,7 +97,7 @@ fn address(
         }
         if begun.elapsed() > CONTROLLER_START_TIMEOUT {
             let words = controller.last_output();
-            return Err(Failure::Testbed(format!("the controller does not answer: {words}")));
+            return Err(Failure::Testbed(format!("the controller is not responding: {words}")));
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -106,7 +106,7 @@ fn address(
 /// Logs in as administrator with a new random password that is not stored.
 fn log_in(url: &str, fingerprint: &str, program: &Path, data: &Path) -> Result<LoggedIn, Failure> {
     let password = format!("{:032x}", rand::random::<u128>());
-    let failed = |why: String| Failure::Testbed(format!("set the administrator's password: {why}"));
+    let failed = |why: String| Failure::Testbed(format!("cannot set the administrator's password: {why}"));
     let mut child = Command::new(program)
         .args(["user", "passwd", "admin", "--password-stdin", "--data"])
         .arg(data)
@@ -114,7 +114,7 @@ fn log_in(url: &str, fingerprint: &str, program: &Path, data: &Path) -> Result<L
         .stdout(Stdio::null())
         .stderr(Stdio::piped())
         .spawn()
-        .map_err(|error| failed(format!("start {}: {error}", program.display())))?;
+        .map_err(|error| failed(format!("cannot start {}: {error}", program.display())))?;
     let mut input = child.stdin.take().expect("it is a pipe");
     // If writing fails, the process has ended and its error output has the reason.
     let _ = writeln!(input, "{password}");

@@ -34,8 +34,8 @@ fn ports_per_splayd(splayds: u32, seats: u32, first_port: u16) -> Result<u32, Fa
     let ports_per_splayd = (room / splayds).min(seats.saturating_mul(3).max(30));
     if ports_per_splayd < seats.max(10) {
         return Err(Failure::Usage(format!(
-            "{splayds} splayds of {seats} seats need {} ports, and from {first_port} to {MAX_PORT} there are \
-             {room}: fewer of either, or a lower --first-port",
+            "{splayds} splayds of {seats} seats need {} ports, but there are only {room} from {first_port} to \
+             {MAX_PORT}: use fewer splayds or seats, or a lower --first-port",
             splayds * seats.max(10),
         )));
     }

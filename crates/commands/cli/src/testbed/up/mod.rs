@@ -175,7 +175,7 @@ impl Testbed {
             if !process.may_restart() {
                 let words = process.last_output();
                 return Err(Failure::Testbed(format!(
-                    "{} {status_text} right after its start: {words}",
+                    "{} {status_text} right after starting: {words}",
                     process.name
                 )));
             }

@@ -38,7 +38,7 @@ impl Process {
         output: &Path,
     ) -> Result<Process, Failure> {
         let child = spawn(program, &arguments, output)
-            .map_err(|error| Failure::Testbed(format!("start {}: {error}", program.display())))?;
+            .map_err(|error| Failure::Testbed(format!("cannot start {}: {error}", program.display())))?;
         let process = Process {
             name: name.to_owned(),
             program: program.to_owned(),
@@ -71,7 +71,7 @@ impl Process {
 
     pub fn restart(&mut self) -> Result<(), Failure> {
         self.child = spawn(&self.program, &self.arguments, &self.output)
-            .map_err(|error| Failure::Testbed(format!("start {}: {error}", self.program.display())))?;
+            .map_err(|error| Failure::Testbed(format!("cannot start {}: {error}", self.program.display())))?;
         self.started = Instant::now();
         self.write_pid();
         Ok(())
@@ -122,7 +122,7 @@ pub fn status_text(status: ExitStatus) -> String {
     use std::os::unix::process::ExitStatusExt as _;
     match (status.signal(), status.code()) {
         (Some(signal), _) => format!("was killed by signal {signal}"),
-        (_, Some(code)) => format!("ended with status {code}"),
+        (_, Some(code)) => format!("exited with status {code}"),
         _ => "ended".to_owned(),
     }
 }

@@ -111,7 +111,7 @@ pub fn parse_script(text: &str) -> Result<Script, SourceError> {
     Script::parse_for_job(text).map_err(|mut error| {
         let line = text.lines().nth(error.line as usize - 1).unwrap_or_default();
         if error.column == 1 && line.matches([',', ';', '\t']).count() >= 2 {
-            error.message += ". `splay churn convert` makes a trace of a table of uptimes";
+            error.message += ". `splay churn convert` turns a table of uptimes into a trace";
         }
         error
     })

@@ -39,7 +39,7 @@ impl RemoteSession {
         instance: InstanceNumber,
     ) -> Result<(RemoteSession, Receiver<SessionEvent>, RunInfo), Failure> {
         let failed = |error: std::io::Error| {
-            Failure::Unreachable(format!("{} does not answer: {error}", run.display()))
+            Failure::Unreachable(format!("{} is not responding: {error}", run.display()))
         };
         let stream = socket::connect(run)?;
         let mut from = BufReader::new(stream.try_clone().map_err(failed)?);
@@ -49,7 +49,7 @@ impl RemoteSession {
         let welcome = match wire::read_message(&mut from).map_err(failed)? {
             Some(RunMessage::Welcome { app, instances }) => RunInfo { app, instances },
             Some(RunMessage::Refused { reason }) => return Err(Failure::Unreachable(reason)),
-            _ => return Err(Failure::Unreachable(format!("{} is over", run.display()))),
+            _ => return Err(Failure::Unreachable(format!("{} has finished", run.display()))),
         };
         let (sender, events) = crossbeam_channel::bounded(EVENT_QUEUE_LENGTH);
         let (completions, completed) = crossbeam_channel::unbounded();
@@ -80,7 +80,7 @@ fn forward_events(
     sender: &Sender<SessionEvent>,
     completions: &Sender<(u64, Completion)>,
 ) {
-    let mut last_message = "the run is over".to_owned();
+    let mut last_message = "the run has finished".to_owned();
     while let Ok(Some(tell)) = wire::read_message(&mut from) {
         let one = match tell {
             RunMessage::Output { error, line, .. } => {

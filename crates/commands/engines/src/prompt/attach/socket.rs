@@ -128,7 +128,7 @@ fn latest_run(runs: &Path) -> Result<PathBuf, Failure> {
     });
     open.max().map(|(_, run)| run).ok_or_else(|| {
         Failure::Unreachable(format!(
-            "no run in {} can be attached to: start one with `splay run --attach`",
+            "there is no run to attach to in {}: start one with `splay run --attach`",
             runs.display()
         ))
     })
@@ -138,13 +138,13 @@ pub fn connect(run: &Path) -> Result<UnixStream, Failure> {
     let shown = run.display();
     let Some(socket) = socket_of(run) else {
         return Err(Failure::Unreachable(format!(
-            "{shown} cannot be attached to: it has finished, or was started without --attach"
+            "cannot attach to {shown}: it has finished, or was started without --attach"
         )));
     };
     UnixStream::connect(&socket).map_err(|error| {
         Failure::Unreachable(match error.kind() {
-            io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound => format!("{shown} is over"),
-            _ => format!("{shown} cannot be attached to: {error}"),
+            io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound => format!("{shown} has finished"),
+            _ => format!("cannot attach to {shown}: {error}"),
         })
     })
 }
