@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use splay_model::quantity::counted;
+
 use crate::table::cell::{is_missing, number, thousands_advice, ungrouped};
-use crate::table::{Column, Table, TableError, counted};
+use crate::table::{Column, Table, TableError};
 use crate::text::composed;
 
 /// A row of reference data. Its numbers have a decimal point.

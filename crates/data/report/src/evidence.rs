@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use splay_model::quantity::counted;
 
 /// The `evidence` of a check in the JSON files. A field is `None` if it doesn't apply to that kind of check.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,11 +70,6 @@ impl Evidence {
     pub fn is_from_minority(&self) -> bool {
         self.nodes.zip(self.started_nodes).is_some_and(|(nodes, all)| 2 * nodes < all)
     }
-}
-
-fn counted(count: impl Into<u64>, noun: &str) -> String {
-    let count = count.into();
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 impl fmt::Display for Evidence {

@@ -16,6 +16,7 @@ use splay_lint::{
     FactIndex, Finding, FindingKind, Findings, OWN_MODULE, RuntimeNames, RuntimeQuery, Severity, Source,
     is_library, query_runtime,
 };
+use splay_model::quantity::counted;
 use splay_runtime::program::ProgramError;
 use splay_runtime::vm::suggest_library;
 use splay_services::Scripts;
@@ -124,10 +125,6 @@ fn check_all(args: &CheckArgs) -> Result<ExitCode, Failure> {
         io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     }
     Ok(ExitCode::from(u8::from(has_failed)))
-}
-
-fn counted(count: usize, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Parsed files, and which of them require which.

@@ -14,10 +14,12 @@ use super::columns::{self, Bounds, FAILURE_TRACE, Form, has_bits};
 use super::names::{self, Name};
 use super::sessions::{Period, are_sessions};
 use super::states::is_up;
+use splay_model::quantity::counted;
+
 use crate::table::cell::{flag, is_missing, is_total, number, unit_name};
 use crate::table::header::{Header, Word};
 use crate::table::time::{self, MAX_SECONDS, is_clock, is_date, is_day};
-use crate::table::{Column, Reading, Row, Table, TableError, counted};
+use crate::table::{Column, Reading, Row, Table, TableError};
 
 /// Statement of a row about its node.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -13,10 +13,10 @@ mod link;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+use splay_model::quantity::counted;
 use splay_model::topology::{Graph, Link, Role, SiteProperties, TieBreak, TopologyError, Vertex};
 
 use crate::table::cell::{is_missing, may_group_thousands, number};
-use crate::table::counted;
 use attribute::{Meanings, Property};
 use distance::{FIBRE_KM_PER_MS, great_circle_km, locate};
 use link::{LatencySource, LinkReader};

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use splay_model::quantity::{rate, share};
+use splay_model::quantity::{counted, rate, share};
 use splay_model::topology::{Topology, TopologyError};
 
 use super::ask_about_spellings;
@@ -15,7 +15,7 @@ use crate::graph::attribute::Property;
 use crate::graph::{Attributes, Origin, RawEdge, RawGraph, RawNode, is_nonzero_amount};
 use crate::table::cell::{flag, is_missing, measured};
 use crate::table::header::Word;
-use crate::table::{Column, Row, Table, TableError, counted};
+use crate::table::{Column, Row, Table, TableError};
 
 const DECLARATION: &str = "read as links";
 

@@ -15,7 +15,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use splay_model::quantity::unit_seconds;
+use splay_model::quantity::{counted, unit_seconds};
 use splay_model::statistics::median;
 use splay_model::topology::TopologyError;
 
@@ -28,9 +28,7 @@ use crate::table::cell::{
     DecimalMarks, flag, is_lost, is_missing, is_text, is_value, measured, number, whole_number,
 };
 use crate::table::header::{Header, Statistic, Word};
-use crate::table::{
-    Column, Reading, Row, Table, TableError, candidates, counted, keep_finest, narrow, shell_word,
-};
+use crate::table::{Column, Reading, Row, Table, TableError, candidates, keep_finest, narrow, shell_word};
 
 /// A table with more columns that could name sites is a matrix with a mistake. Their pairs would take long to try.
 const MAX_SITE_COLUMNS: usize = 16;
@@ -350,7 +348,7 @@ impl<'a> List<'a> {
             sorted.sort_by(f64::total_cmp);
             milliseconds.insert(*ends, median(&sorted).unwrap_or(f64::NAN) as f32);
         }
-        let ([from, to], value, total) = (self.ends, self.value, pairs.values().map(Vec::len).sum());
+        let ([from, to], value, total) = (self.ends, self.value, pairs.values().map(Vec::len).sum::<usize>());
         let mut note = format!("from {from} to {to}, {value} {meaning}; {}", counted(total, "measurement"));
         if let Some(line) = pairs.values().filter_map(|rows| Some(rows.get(1)?.1.line)).min() {
             note += &format!(" of {} (line {line} repeats one), median", counted(pairs.len(), "pair"));

@@ -13,10 +13,12 @@ use std::collections::{HashMap, HashSet};
 
 use super::values::{Scale, Values};
 use super::{Latencies, plain};
+use splay_model::quantity::counted;
+
 use crate::graph::attribute::Property;
 use crate::table::cell::{is_missing, is_text, is_total, measured, number, whole_number};
 use crate::table::header::{Header, Word};
-use crate::table::{Row, Table, TableError, counted};
+use crate::table::{Row, Table, TableError};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Shape {

@@ -13,10 +13,11 @@ mod tests;
 
 use std::collections::HashMap;
 
+use splay_model::quantity::counted;
 use splay_model::topology::{Matrix, Topology, TopologyError};
 
 use crate::table::header::Header;
-use crate::table::{Reading, Row, Table, TableError, counted};
+use crate::table::{Reading, Row, Table, TableError};
 use links::Links;
 use list::List;
 use matrix::Layout;

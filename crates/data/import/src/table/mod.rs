@@ -21,6 +21,7 @@ pub(crate) mod header;
 pub(crate) mod split;
 pub(crate) mod time;
 
+use splay_model::quantity::counted;
 use splay_model::script::SourceError;
 use splay_model::topology::TopologyError;
 
@@ -369,9 +370,4 @@ pub(crate) trait Reading {
 pub(crate) fn shell_word(word: &str) -> String {
     let is_plain = word.chars().all(|c| c.is_alphanumeric() || "_-./".contains(c));
     if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
-}
-
-/// `1 row`, `2 rows`.
-pub(crate) fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
