@@ -239,7 +239,7 @@ fn options_of_churn_in_a_run() {
             "own.trace: a trace has its own nodes; leave out -n",
         ),
         (&["run", "app.lua", "--churn", "none"], 3, "no such file: none"),
-        (&["run", "app.lua", "--churn", "app.lua"], 4, "app.lua:1:1: `at TIME`"),
+        (&["run", "app.lua", "--churn", "app.lua"], 4, "app.lua:1:1: expected `at TIME`"),
         (&["run", "app.lua", "--churn-seed", "4"], 2, "--churn <FILE>"),
         (
             &["run", "app.lua", "--churn", "a.trace", "--only", "4"],

@@ -78,7 +78,7 @@ fn a_thread_that_lacks_memory_names_the_limit() {
         "require 'splay.base' events.run(function() local t = {} for n = 1, 1e9 do t[n] = { n } end end)";
     let outcome =
         inside(&Workspace::with(source), 1, "splay submit app.lua --max-memory 8MB --wait").ended(1);
-    assert!(outcome.err.contains("instance 1 met max_memory_bytes"), "{outcome:#?}");
+    assert!(outcome.err.contains("instance 1 hit the limit max_memory_bytes"), "{outcome:#?}");
 }
 
 /// Gives a testbed an `/etc` of its own. Another file takes the place of `/etc/hosts` while a job runs.

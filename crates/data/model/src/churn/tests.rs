@@ -182,7 +182,7 @@ fn mistakes_are_shown_where_they_are() {
         ),
         ("at 5 join 10", 1, 4, "a time needs a unit"),
         ("at 5m join", 1, 11, "expected an amount such as 10 or 50% here"),
-        ("at 5m join -3", 1, 12, "not `-3`"),
+        ("at 5m join -3", 1, 12, "found `-3`"),
         ("at 5m join 3-5", 1, 12, "cannot be negative"),
         ("at 5m join 10 nodes", 1, 15, "expected the end of the line, found `nodes`"),
         ("at 5m-6m stop", 1, 4, "this time is negative"),
@@ -199,7 +199,7 @@ fn mistakes_are_shown_where_they_are() {
         ("at 1s join 1\nat 40000d stop", 2, 4, "31 years"),
         ("seed x\nat 1s join 1", 1, 6, "a whole number"),
         ("seed 1\nseed 2\nat 1s join 1", 2, 6, "a second time"),
-        ("# é /*\n/* é */ at 1s jion 1", 2, 15, "not `jion`"),
+        ("# é /*\n/* é */ at 1s jion 1", 2, 15, "found `jion`"),
         ("", 1, 1, "at least one rule"),
         ("at 1s join 99999999999999999999", 1, 12, "too large"),
     ] {
