@@ -4,9 +4,10 @@
 -- Broadcast", DSN 2007. The program implements joining, shuffling, and repairing the active view
 -- from the passive one. As in the paper, a broken TCP connection reveals a failed node, so each
 -- forwarded message tests the neighbours. Added: a node with a full view probes its neighbours
--- before answering a neighbour request. Neighbours exchange heartbeats every round. Heartbeats can
--- get stuck behind large messages, so a node probes a silent neighbour with datagrams, and drops it
--- after three rounds without any sign of life. Left out: voluntary departure.
+-- before answering a neighbour request, and offers its last free slot to only one node at a time.
+-- Neighbours exchange heartbeats every round. Heartbeats can get stuck behind large messages, so a
+-- node probes a silent neighbour with datagrams, and drops it after three rounds without any sign
+-- of life. Left out: voluntary departure.
 --
 -- Interface: membership
 -- Settings: active=5     nodes in the active view
@@ -127,15 +128,24 @@ function M.new(settings)
     links.broadcast(active:nodes(), "heartbeat")
   end
 
-  -- A node without neighbours is never refused. A view that seems full may consist of failed nodes;
-  -- its test carries the repair on to nodes that no message reaches.
+  -- A node without neighbours is never refused.
+  local function answer(node, urgent)
+    local is_welcome = urgent or #active < p.active or active:get(node)
+    if is_welcome then befriend(node) else send(node, "refuse") end
+  end
+
+  local asked -- the node that has yet to answer this one's neighbour request
+  local waiting = {} -- nodes that want the slot which `asked` may take
+
+  -- A view that seems full may consist of failed nodes; its test carries the repair on to nodes
+  -- that no message reaches. Giving the last slot to two nodes would evict a healthy neighbour.
   function on.neighbour(from, urgent)
     if #active >= p.active and misc.time() - tested_at > p.period then
       test_neighbours()
       events.wait(vacancy, p.timeout)
     end
-    local is_welcome = urgent or #active < p.active or active:get(from)
-    if is_welcome then befriend(from) else send(from, "refuse") end
+    local is_offered = asked and asked ~= from and #active == p.active - 1
+    if is_offered and not urgent then waiting[#waiting + 1] = from else answer(from, urgent) end
   end
 
   function on.refuse(from) events.fire(self.name .. from) end
@@ -148,8 +158,11 @@ function M.new(settings)
     repairing, pause, paused = true, math.min(2 * pause + 1, self.longest_pause), 0
     for _, node in ipairs(misc.shuffle(passive:nodes())) do
       if #active >= p.active or self.is_stopped then break end
+      asked = node
       send(node, "neighbour", #active < self.least_neighbours)
       events.wait(self.name .. node, 4 * p.timeout) -- until it connects, refuses or fails
+      asked = nil
+      while waiting[1] do answer(table.remove(waiting, 1)) end
     end
     repairing = false
   end

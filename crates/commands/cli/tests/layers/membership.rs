@@ -1,6 +1,6 @@
 //! Tests the membership protocols and their bench.
 
-use super::{bench_with, says, two_layers_stop};
+use super::{bench_with, says, splay, two_layers_stop};
 use crate::support::{Outcome, Workspace};
 
 const PROTOCOLS: [&str; 3] = ["cyclon", "hyparview", "peersampling"];
@@ -62,6 +62,25 @@ fn hyparview_stays_whole_if_the_first_node_crashes_during_the_joins() {
     );
     let words = ["sim", "app.lua", "-n10", "--seed=1", "--for=31s", "--faults=at 1.2s crash {1}"];
     assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines(), ["true"; 9]);
+}
+
+/// Many nodes have one free slot after the crash, and ask for a neighbour while they're being asked.
+#[test]
+#[ignore = "full tier: slow"]
+fn hyparview_refills_its_views_without_dropping_a_live_neighbour() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local function down(node)
+           if node.position <= 24 and misc.time() > job.started + 15 then print('dropped', node.position) end
+         end
+         local overlay = require('hyparview').start { down = down }
+         events.run(function() events.sleep(job.started + 24 - misc.time()) print(#overlay:neighbours() >= 4) end)",
+    );
+    workspace.write("f", "at 15s crash {25..30}");
+    for seed in 1..=2 {
+        let command = format!("sim app.lua -n 30 --latency 50ms --for 25s --faults f --seed {seed}");
+        assert_eq!(splay(&workspace, &command).ended(0).lines(), ["true"; 24], "seed {seed}");
+    }
 }
 
 mod long {
