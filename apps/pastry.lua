@@ -56,7 +56,7 @@ function M.new(given)
   local leafs, is_leaf = leaf_set.nodes()
   local exchange, forget, suspects
   local greeting = {} -- identifiers of nodes whose answer to `greet` is awaited
-  local joined, welcomed = false, {} -- and the event of that
+  local joined, welcomed = false, {} -- and an event: a node has answered the join
   N.me, N.row, N.entry = me, tables.row, tables.entry
   local lookups = require "pastry.lookups"(self, rpc)
 
@@ -274,7 +274,7 @@ function M.new(given)
   function N.welcome(nodes, last)
     learn_all(nodes)
     joined = joined or last
-    if last then events.fire(welcomed) end
+    events.fire(welcomed)
   end
 
   -- Leafs are anywhere in the network, and neighbours are around this node.
@@ -287,6 +287,7 @@ function M.new(given)
     parallel.each(contacts(), send_state, window)
   end
 
+  -- If no welcome arrives for a timeout, the request has met a dead node, and may be lost with it.
   local function join()
     while not joined do
       local known = rpc.find_contact "has_joined"
@@ -294,7 +295,8 @@ function M.new(given)
       known = M.identify(known)
       if settings.proximity then known = require "pastry.find_near"(rpc, known) end
       local ok, result = rpc.acall(known, { "admit", me, 1 })
-      if ok and result[1] and not joined then events.wait(welcomed, 3 * settings.timeout) end
+      local is_moving = ok and result[1]
+      while is_moving and not joined do is_moving = events.wait(welcomed, settings.timeout) end
       if not joined then events.sleep(settings.period) end
     end
     for _, leaf in ipairs(leafs) do events.thread(function() exchange(leaf) end) end

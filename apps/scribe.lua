@@ -47,7 +47,10 @@ function M.new(given)
   function N.group(name) return dht.hex_id(name, 128) end
 
   -- Routes a join, which ends at the next node of the tree: that is the parent.
-  local function renew(id) route(id, { scribe = "join", from = me }) end
+  local function renew(id)
+    route(id, { scribe = "join", from = me })
+    events.fire(self.name .. id) -- a live parent has it, or this node is the root
+  end
 
   local function tell_parent(id, group)
     local parent = group.parent

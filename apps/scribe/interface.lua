@@ -42,6 +42,7 @@ return function(self, N)
     has_joined = true
     if p.deliver ~= layer.ignore then
       N.join(all, receive)
+      events.wait(self.name .. all) -- each dead parent on the way costs a timeout
       events.sleep(2 * p.renewal)
     end
     self:set_ready()

@@ -278,6 +278,42 @@ fn scribe_does_not_mistake_an_earlier_default_for_a_setting() {
     assert!(!outcome.err.contains("has no effect"), "{outcome:#?}");
 }
 
+/// The joins of the newcomers go through routing tables in which many nodes are dead.
+#[test]
+#[ignore = "full tier: slow"]
+fn scribe_is_ready_only_once_a_live_parent_has_accepted_the_node() {
+    let workspace = Workspace::with(
+        "local channel = require('scribe').start { timeout = 10, leafs = 4, deliver = function() end }
+         events.run(function()
+           channel:wait_ready()
+           local parent = channel.view.parent()
+           if job.position > 20 then print(not parent or require('splay.messages').node(parent).position > 8) end
+         end)",
+    );
+    workspace.write("f", "at 10s crash {1..8} silently\nat 10s join {21..28}");
+    for seed in 1..=2 {
+        let command = format!("sim app.lua -n 28 --for 60s --faults f --seed {seed}");
+        assert_eq!(splay(&workspace, &command).ended(0).lines(), ["true"; 8], "seed {seed}");
+    }
+}
+
+/// The contact acknowledges the request and then loses it, as if it had crashed. The timeout is 3 s.
+#[test]
+fn pastry_repeats_a_lost_join_after_one_timeout() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local ring = require('pastry').start {}
+         local admit = ring.node.admit
+         function ring.node.admit(...) return math.floor(misc.time() - job.started) == 10 or admit(...) end
+         events.run(function()
+           ring:wait_ready()
+           if job.position == 5 then print(math.floor(misc.time() - job.started)) end
+         end)",
+    );
+    workspace.write("f", "at 10s join {5}");
+    assert_eq!(splay(&workspace, "sim app.lua -n 5 --for 25s --faults f --seed 1").ended(0).lines(), ["13"]);
+}
+
 #[test]
 fn scribe_warns_if_the_network_is_too_slow() {
     let workspace = Workspace::with(
