@@ -85,14 +85,8 @@ function M.new(given)
     events.thread(function() prune(id) end)
   end
 
-  -- Pastry finds nearer nodes. The former parent forwards until the new one has joined the tree.
-  local function leave_later(id, former)
-    events.sleep(settings.timeout)
-    local parent = groups[id] and groups[id].parent
-    if parent and parent.id == former.id then return end
-    rpc.acall(former, { "remove", id, me.id }, settings.timeout)
-  end
-
+  -- When Pastry finds a nearer parent, the former one isn't told. It keeps forwarding until this
+  -- child expires, because it may still be waiting for messages that the new one has passed on.
   function pastry.forward(id, message, hop, hops)
     if not is_own(message) then return other_forward(id, message, hop, hops) end
     if message.scribe ~= "join" or self.is_stopped then return end
@@ -100,11 +94,7 @@ function M.new(given)
       adopt(id, message.from)
       return false
     end
-    local group = groups[id]
-    if not group or group.parent and group.parent.id == hop.id then return end
-    local former = group.parent
-    group.parent = hop
-    if former then events.thread(function() leave_later(id, former) end) end
+    if groups[id] then groups[id].parent = hop end
   end
 
   -- This node is the root of a group.

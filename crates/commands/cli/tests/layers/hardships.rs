@@ -297,6 +297,30 @@ fn scribe_is_ready_only_once_a_live_parent_has_accepted_the_node() {
     }
 }
 
+/// One forwarder passes a value on 4.5 s late. Meanwhile its children move to parents that have already forwarded the value.
+#[test]
+#[ignore = "full tier: slow"]
+fn scribe_loses_no_value_when_nodes_change_parents() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local channel = require('scribe').start { leafs = 4, deliver = function() print 'got' end }
+         local scribe, pastry = channel.node, require('splay.layer').find('pastry').node
+         local all, spread = scribe.group 'all nodes of scribe', scribe.spread
+         function forwarder() return scribe.parent(all) and scribe.children(all) > 0 or nil end
+         events.run(function()
+           events.sleep(job.started + 10 - misc.time())
+           local forwarders = misc.table_keyset(require('splay.observer').look 'forwarder')
+           if job.position ~= math.min(unpack(forwarders)) then return end
+           function scribe.spread(id, stamp, data)
+             events.thread(function() events.sleep(4.5) spread(id, stamp, data) end)
+           end
+           function pastry.receive() return false end
+           channel:broadcast 'x'
+         end)",
+    );
+    assert_eq!(splay(&workspace, "sim app.lua -n 60 --for 16s --seed 1").ended(0).lines(), ["got"; 60]);
+}
+
 /// The contact acknowledges the request and then loses it, as if it had crashed. The timeout is 3 s.
 #[test]
 fn pastry_repeats_a_lost_join_after_one_timeout() {
