@@ -82,7 +82,7 @@ events.run(function()
     if job.position == 1 then scribe.multicast("news", "") end
     events.sleep(0.01)
   end
-  events.sleep(1)
+  events.sleep(1.5) -- node 2 expires at node 3 just after 8 s, and the renewal at 9 s removes it
   if job.position == 2 then print(count, scribe.parent("news").id) end
   if job.position == 3 then print(scribe.children "news") end
 end)"#,
