@@ -236,6 +236,8 @@ events.run(function()
     proof.judge { what = "file", rpc = rpc, property = property, limit = p.limit, stay = p.stay }
   end)
   scribe.start { renewal = 4 } -- each node renews its join in 16 trees
+  -- Trees built from incomplete routing tables overlap, and their links take a while to expire.
+  events.sleep(started + start_time - 4 - misc.time())
   if job.position > 1 then return M.receive("file", copy) end
   events.sleep(started + start_time - misc.time())
   M.send("file", original(), p.rate * 1024)
