@@ -309,7 +309,7 @@ pub(crate) fn note_output_folder(path: &Path) {
     }
 }
 
-/// See [`note_output_folder`].
+/// The folders that have to exist, because simulated instances created files in their own copies of them.
 pub fn output_folders() -> Vec<PathBuf> {
     list().map_or(Vec::new(), |list| list.output_folders.iter().cloned().collect())
 }
