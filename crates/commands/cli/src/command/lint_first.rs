@@ -73,10 +73,12 @@ impl Extent {
             }
         };
         let is_given = |id: &str| options.value_source(id) == Some(ValueSource::CommandLine);
+        // Only `sim` has this option.
+        let loss = options.try_get_raw("loss").ok().flatten();
         Extent {
             is_submitted: false,
             has_default_size: !["instances", "groups", "churn"].into_iter().any(is_given),
-            has_total_loss: options.get_raw("loss").is_some_and(|mut words| words.any(|word| word == "1")),
+            has_total_loss: loss.is_some_and(|mut words| words.any(|word| word == "1")),
             random_victims: options
                 .get_one::<PathBuf>("faults")
                 .and_then(|rules| bare_count(rules.to_str()?)),
