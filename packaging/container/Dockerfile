@@ -1,5 +1,5 @@
 # One image with the three programs. Built from the top of the checkout:
-#   docker build -f packaging/container/Dockerfile -t splay -t splay:0.7.0 .
+#   docker build -f packaging/container/Dockerfile -t splay -t splay:0.8.0 .
 FROM rust:1-bookworm AS build
 WORKDIR /src
 # For `splay --version`: --build-arg SPLAY_COMMIT=$(git rev-parse --short HEAD)
