@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::Sender;
 use splay_drivers::lua_files::{self, LoadedFile, Origin};
 use splay_model::Limits;
+use splay_model::departure::{Cause, Departure};
 use splay_model::message_kind::CountsByKind;
 use splay_model::view::View;
 use splay_protocol::job_reports::ReportKind;
@@ -254,8 +255,12 @@ impl ReportWriter {
     }
 
     pub fn add_warning(&mut self, at_us: u64, position: u32, text: String) {
-        self.output.add_system_text(at_us, position, &format!("[splayd] warning: {text}"));
-        self.add_report(at_us, position, ReportKind::Warning { text });
+        self.add_departure(at_us, position, Departure::warning(Cause::Program, text));
+    }
+
+    pub fn add_departure(&mut self, at_us: u64, position: u32, departure: Departure) {
+        self.output.add_system_text(at_us, position, &format!("[splayd] {}", departure.labelled()));
+        self.add_report(at_us, position, ReportKind::of_departure(departure));
     }
 
     /// Reports a log that has just reached its limit, and sends a block that is full.
@@ -355,7 +360,9 @@ impl ReportWriter {
             Report::Layer { instance, at, layer } => {
                 self.add_report(micros(at), instance, ReportKind::Layer { layer: *layer });
             }
-            Report::Warning { instance, at, text } => self.add_warning(micros(at), instance, text),
+            Report::Departure { instance, at, departure } => {
+                self.add_departure(micros(at), instance, *departure)
+            }
             Report::Limit { instance, at, limit, allowed, reached } => {
                 let at = micros(at);
                 let text = format!("[splayd] {limit}: {allowed} allowed, {reached} refused");

@@ -6,6 +6,7 @@
 
 pub mod access;
 pub mod churn;
+pub mod departure;
 pub mod drops;
 pub mod errno;
 pub mod faults;

@@ -9,6 +9,7 @@
 //! its text is the JSON of an [`Entry`].
 
 use serde::{Deserialize, Serialize};
+use splay_model::departure::{Cause, Departure, Severity};
 use splay_model::host::HostRecord;
 use splay_model::layer::LayerSettings;
 
@@ -29,15 +30,9 @@ pub struct JobReport {
 #[serde(tag = "report", rename_all = "snake_case")]
 pub enum ReportKind {
     /// A line that means nothing but its text. `kind` is the name of a [`LineKind`].
-    Output {
-        kind: String,
-        text: String,
-    },
+    Output { kind: String, text: String },
     /// A line from a splayd that sends no reports. It may be the text of any report.
-    UntypedLine {
-        kind: String,
-        text: String,
-    },
+    UntypedLine { kind: String, text: String },
     /// A thread died of an uncaught error.
     ThreadDied {
         /// The thread's name, the message and the traceback.
@@ -49,33 +44,25 @@ pub enum ReportKind {
         /// It was the thread of `events.run`, and the instance continues without it.
         lives_on: bool,
     },
+    /// A warning or a flaw. Releases up to 0.7.0 only send, read and pass on its text.
     Warning {
         text: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        departure: Option<Departure>,
     },
+    /// Those releases skip this report, instead of showing it as a warning.
+    Note { departure: Departure },
     /// A check was violated.
-    Violated {
-        name: String,
-        message: String,
-    },
+    Violated { name: String, message: String },
     /// Some instance should reach this state of `check.reachable`.
-    Declared {
-        name: String,
-    },
+    Declared { name: String },
     /// An instance has reached it.
-    Reached {
-        name: String,
-    },
+    Reached { name: String },
     /// A check other than `check.reachable` is registered, or has made progress. `kind` and `stage` have the words of
     /// `CheckKind` and `CheckStage` in the crate `report`.
-    Check {
-        name: String,
-        kind: String,
-        stage: String,
-    },
+    Check { name: String, kind: String, stage: String },
     /// The verdict of `proof.judge`. `wrong` is its line, unless it is correct.
-    Verdict {
-        wrong: Option<String>,
-    },
+    Verdict { wrong: Option<String> },
     /// A sample of `splay.measure`.
     Sample {
         name: String,
@@ -84,22 +71,13 @@ pub enum ReportKind {
         key: String,
     },
     /// What some instances sent in one second of the job, or in one minute after its first hour.
-    Sent {
-        rows: Vec<SentRow>,
-    },
+    Sent { rows: Vec<SentRow> },
     /// An instance has sent this many messages over reliable links, where faults of one kind don't apply.
-    OnLinks {
-        kind: String,
-        messages: u64,
-    },
+    OnLinks { kind: String, messages: u64 },
     /// Some instance has loaded this module of the job, or this shipped one. Each worker of a splayd reports it once.
-    Loaded {
-        module: String,
-    },
+    Loaded { module: String },
     /// A layer has become ready with these settings. Each worker of a splayd reports them once.
-    Layer {
-        layer: LayerSettings,
-    },
+    Layer { layer: LayerSettings },
     /// An operation of `check.history` begins or ends.
     Operation {
         history: String,
@@ -152,27 +130,15 @@ pub enum ReportKind {
         peer: Option<String>,
     },
     /// Another machine has missed some probes since `from_us`. That needn't become an outage, but it can break a short deadline.
-    Silence {
-        machine: String,
-        peer: String,
-        from_us: u64,
-    },
+    Silence { machine: String, peer: String, from_us: u64 },
     /// An instance has tried to read a file that the job doesn't have.
-    FileMissing {
-        path: String,
-    },
+    FileMissing { path: String },
     /// An instance has required a module that the job doesn't have.
-    ModuleMissing {
-        module: String,
-    },
+    ModuleMissing { module: String },
     /// An instance has left a file outside of `results/`, which nobody fetches.
-    FileLeft {
-        path: String,
-    },
+    FileLeft { path: String },
     /// Reports that the job's measurements need are missing.
-    Lost {
-        why: String,
-    },
+    Lost { why: String },
     /// The job is over, and no report follows.
     End,
     /// A report of a later release.
@@ -181,10 +147,31 @@ pub enum ReportKind {
 }
 
 impl ReportKind {
+    pub fn of_departure(departure: Departure) -> ReportKind {
+        match departure.severity {
+            Severity::Note => ReportKind::Note { departure },
+            Severity::Warning | Severity::Flaw => {
+                ReportKind::Warning { text: departure.to_string(), departure: Some(departure) }
+            }
+        }
+    }
+
+    /// The departure that a machine has reported, whatever its release.
+    pub fn departure(&self) -> Option<Departure> {
+        match self {
+            ReportKind::Warning { departure: Some(departure), .. } | ReportKind::Note { departure } => {
+                Some(departure.clone())
+            }
+            ReportKind::Warning { text, departure: None } => Some(Departure::warning(Cause::Unknown, text)),
+            _ => None,
+        }
+    }
+
     /// Whether the states of the job's checks depend on it, or whether its measurements count.
     pub fn concerns_checks(&self) -> bool {
         use ReportKind::{
             Check, Clock, Declared, Fault, Host, Layer, Lost, Operation, Outage, Reached, Verdict, Violated,
+            Warning,
         };
         matches!(
             self,
@@ -200,6 +187,7 @@ impl ReportKind {
                 | Outage { .. }
                 | Fault { .. }
                 | Layer { .. }
+                | Warning { departure: Some(Departure { severity: Severity::Flaw, .. }), .. }
         )
     }
 }
@@ -340,6 +328,17 @@ mod tests {
         );
         entries.pop();
         assert!(read_reports(&lines, Some(&entries)).is_err());
+    }
+
+    #[test]
+    fn a_departure_is_a_plain_warning_to_earlier_releases() {
+        let departure = Departure::flaw(Cause::Machine, "it stalled").although("it should run");
+        let sent = serde_json::to_string(&ReportKind::of_departure(departure.clone())).unwrap();
+        let released = r#"{"report":"warning","text":"it should run, but it stalled""#;
+        assert!(sent.starts_with(released), "{sent}");
+        let read = |text: &str| serde_json::from_str::<ReportKind>(text).unwrap().departure().unwrap();
+        assert_eq!(read(&sent), departure);
+        assert_eq!(read(&format!("{released}}}")), Departure::warning(Cause::Unknown, departure.to_string()));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Serialize, Serializer};
 use splay_model::churn::NodeAction;
+use splay_model::departure::Departure;
 use splay_model::faults::Fault;
 use splay_model::layer::LayerSettings;
 use splay_model::scenario::{ScenarioChange, ScenarioReport};
@@ -50,8 +51,13 @@ pub enum EventKind {
         /// It was the thread of `events.run`, and the instance continues without it.
         lives_on: bool,
     },
-    /// The runtime has noticed a likely mistake of the program.
-    Warning { instance: InstanceNumber, text: String },
+    /// Something didn't go as asked. Instance 0: no single one. Notes aren't written to events.jsonl.
+    #[serde(rename = "warning")]
+    Departure {
+        instance: InstanceNumber,
+        #[serde(rename = "text", serialize_with = "sentence")]
+        departure: Box<Departure>,
+    },
     /// A check was violated.
     Violated {
         /// The instance that found it; `None`: found at the end of the run.
@@ -184,7 +190,9 @@ impl Event {
             Report::Output { instance, at, stream, level: _, line } => {
                 (at, EventKind::Output { instance, stream, line })
             }
-            Report::Warning { instance, at, text } => (at, EventKind::Warning { instance, text }),
+            Report::Departure { instance, at, departure } => {
+                (at, EventKind::Departure { instance, departure })
+            }
             Report::Limit { instance, at, limit, allowed, reached } => {
                 let line = format!("[splay] {limit}: {allowed} allowed, {reached} refused").into_bytes();
                 (at, EventKind::Output { instance, stream: OutputStream::Err, line })
@@ -232,6 +240,10 @@ fn stream_name<S: Serializer>(stream: &OutputStream, serializer: S) -> Result<S:
         OutputStream::Out => "out",
         OutputStream::Err => "err",
     })
+}
+
+fn sentence<S: Serializer>(departure: &Departure, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(departure)
 }
 
 fn lossy_text<S: Serializer>(line: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -285,6 +297,11 @@ mod tests {
         assert_eq!(
             json(EventKind::Stopping { cause: StopCause::TimeLimit }),
             r#"{"at":1.500001,"event":"stopping","cause":"time_limit"}"#
+        );
+        let departure = Box::new(Departure::warning(splay_model::departure::Cause::Program, "odd"));
+        assert_eq!(
+            json(EventKind::Departure { instance: 2, departure }),
+            r#"{"at":1.500001,"event":"warning","instance":2,"text":"odd"}"#
         );
         let churn = EventKind::Churn {
             instance: 2,

@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use splay_model::departure::{Cause, Departure};
 use splay_model::layer::LayerSettings;
 pub use splay_model::message_kind::MessageCounts;
 use splay_model::view::View;
@@ -239,8 +240,8 @@ pub enum Report {
         /// Any bytes.
         line: Vec<u8>,
     },
-    /// The program probably does not do what its author means. Unlike a line of output, this is no part of a recording.
-    Warning { instance: InstanceNumber, at: Duration, text: String },
+    /// Something didn't go as asked. Unlike a line of output, this is no part of a recording. Instance 0: no single one.
+    Departure { instance: InstanceNumber, at: Duration, departure: Box<Departure> },
     /// A layer is ready, with settings that the worker hasn't reported yet.
     Layer { instance: InstanceNumber, at: Duration, layer: Box<LayerSettings> },
     /// A limit of the sandbox has refused something, for the first time in this instance's life.
@@ -308,6 +309,11 @@ pub struct SentTraffic {
 }
 
 impl Report {
+    /// A warning that the program probably doesn't do what its author means.
+    pub fn warning(instance: InstanceNumber, at: Duration, text: String) -> Report {
+        Report::Departure { instance, at, departure: Box::new(Departure::warning(Cause::Program, text)) }
+    }
+
     /// The instance that it is about; `None`: several.
     #[inline]
     pub fn instance(&self) -> Option<InstanceNumber> {
@@ -316,7 +322,7 @@ impl Report {
             Report::Started { instance, .. }
             | Report::Output { instance, .. }
             | Report::Limit { instance, .. }
-            | Report::Warning { instance, .. }
+            | Report::Departure { instance, .. }
             | Report::Layer { instance, .. }
             | Report::ThreadDied { instance, .. }
             | Report::Check { instance, .. }

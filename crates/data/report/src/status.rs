@@ -10,6 +10,8 @@ pub const STATUS_MACHINE: u8 = 5;
 pub const STATUS_UNWRITTEN: u8 = 6;
 /// A history of `splay.check` was too long to check, or its clocks were too uncertain.
 pub const STATUS_UNDECIDED: u8 = 15;
+/// The results are incomplete, or a machine has spoiled them.
+pub const STATUS_MISSING_RESULTS: u8 = 16;
 /// Something broke down that should not: a bug in splay.
 pub const STATUS_BROKEN: u8 = 70;
 /// Ctrl-C or SIGTERM.

@@ -39,7 +39,7 @@ fn run_with(programs: &[&str], job: Option<Job>, max_memory_bytes: Option<usize>
             Report::Ended { instance, reason, .. } => format!("{instance} END {reason:?}"),
             Report::Started { .. }
             | Report::Limit { .. }
-            | Report::Warning { .. }
+            | Report::Departure { .. }
             | Report::Layer { .. }
             | Report::Viewed { .. }
             | Report::Check { .. }
@@ -238,7 +238,7 @@ fn one_of_three(source: &str) -> (Worker, Rc<RefCell<Vec<String>>>) {
         Report::Ended { reason, .. } => heard.borrow_mut().push(format!("END {reason:?}")),
         Report::Started { .. }
         | Report::Limit { .. }
-        | Report::Warning { .. }
+        | Report::Departure { .. }
         | Report::Layer { .. }
         | Report::Viewed { .. }
         | Report::Check { .. }

@@ -157,7 +157,7 @@ impl Simulation {
         let reported = Box::new(move |mut report: Report| {
             // The worker's own warnings have no instance either.
             let is_of_store =
-                report.instance() == Some(ETCD_INSTANCE) && !matches!(report, Report::Warning { .. });
+                report.instance() == Some(ETCD_INSTANCE) && !matches!(report, Report::Departure { .. });
             if is_of_store || is_own_check(&report, &unchecked) {
                 return;
             }
@@ -485,7 +485,7 @@ fn note(recorder: &mut Recorder, report: &Report) {
         Report::Counted { .. }
         | Report::Sent { .. }
         | Report::Limit { .. }
-        | Report::Warning { .. }
+        | Report::Departure { .. }
         | Report::Layer { .. }
         | Report::Viewed { .. }
         | Report::Check { .. }

@@ -5,6 +5,7 @@ use std::io::{BufWriter, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use splay_model::departure::Severity;
 use splay_report::event::{Event, EventKind};
 
 use crate::reporter::{Reporter, ReporterError};
@@ -41,6 +42,10 @@ impl Reporter for EventLog {
         | EventKind::Layer { .. }
         | EventKind::Sent { .. }
         | EventKind::Call { .. } = event.what
+        {
+            return Ok(());
+        }
+        if matches!(&event.what, EventKind::Departure { departure, .. } if departure.severity == Severity::Note)
         {
             return Ok(());
         }

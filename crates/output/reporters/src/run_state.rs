@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use splay_model::churn::NodeAction;
 use splay_model::churn::stats::Distribution;
+use splay_model::departure::{Cause, Departure};
 use splay_model::layer::{self, LayerSettings};
 use splay_report::EndReason;
 use splay_report::RunDescription;
 use splay_report::checks::{Checks, Gap};
 use splay_report::event::{Event, EventKind, StopCause};
 use splay_report::status::{
-    STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_MACHINE, STATUS_UNDECIDED,
-    STATUS_UNWRITTEN,
+    STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_MACHINE, STATUS_MISSING_RESULTS,
+    STATUS_UNDECIDED, STATUS_UNWRITTEN,
 };
 use splay_report::{CheckReport, InstanceNumber, ResourceUsage};
 
@@ -22,7 +23,7 @@ use crate::kinds::MessageKinds;
 use crate::machines::{MachineClock, Outage};
 use crate::measures::Measures;
 use crate::population::Population;
-use crate::warnings::Warnings;
+use crate::warnings::Departures;
 
 /// The state of one instance. Most fields of a running one are empty, and boxes keep it small.
 #[derive(Debug, Clone, Default)]
@@ -55,10 +56,6 @@ impl InstanceState {
 pub struct JobOutcome {
     /// Names of the splayds that hosted instances.
     pub machines: BTreeSet<String>,
-    /// The reasons why the measurements don't count.
-    pub flaws: Vec<String>,
-    /// Further such reasons, which leave the results complete.
-    pub disturbances: Vec<String>,
     /// What has happened to the machines through no fault of the program.
     pub mishaps: Vec<String>,
     /// `None`: some machine hasn't reported its clock.
@@ -95,7 +92,7 @@ pub struct RunState {
     check_results: CheckResults,
     kinds: MessageKinds,
     layers: Vec<LayerSettings>,
-    warnings: Warnings,
+    departures: Departures,
     job: Option<JobOutcome>,
 }
 
@@ -118,7 +115,7 @@ impl RunState {
             check_results: CheckResults::default(),
             kinds: MessageKinds::default(),
             layers: Vec::new(),
-            warnings: Warnings::default(),
+            departures: Departures::default(),
             job: None,
         }
     }
@@ -131,7 +128,7 @@ impl RunState {
 
     pub fn apply(&mut self, event: &Event) {
         // The warning about a lost machine can come long after the end of the run.
-        if !matches!(event.what, EventKind::Warning { .. }) {
+        if !matches!(event.what, EventKind::Departure { .. }) {
             self.latest = self.latest.max(event.at);
         }
         match &event.what {
@@ -205,10 +202,10 @@ impl RunState {
             EventKind::Counted { kinds } => self.kinds.add(kinds),
             EventKind::Layer { layer } => drop(layer::record(&mut self.layers, layer)),
             EventKind::Fault { fault, .. } => self.kinds.add_fault(fault),
-            EventKind::Warning { text, .. } => self.warnings.add(text),
+            EventKind::Departure { departure, .. } => self.departures.add(departure),
             EventKind::Viewed { view, .. } => {
                 for trouble in &view.troubles {
-                    self.warnings.add(&trouble.to_string());
+                    self.departures.add(&Departure::warning(Cause::Program, trouble.to_string()));
                 }
             }
             EventKind::Violated { instance: None, .. } | EventKind::Sent { .. } | EventKind::Call { .. } => {}
@@ -267,9 +264,9 @@ impl RunState {
         &self.layers
     }
 
-    /// The warnings among the events.
-    pub fn warnings(&self) -> &Warnings {
-        &self.warnings
+    /// The departures among the events.
+    pub fn departures(&self) -> &Departures {
+        &self.departures
     }
 
     pub fn check_results(&self) -> &CheckResults {
@@ -381,7 +378,10 @@ impl RunState {
             _ if self.check_results.has_failed() => STATUS_INSTANCE_FAILED,
             _ if self.failed > 0 || self.thread_errors > 0 => STATUS_INSTANCE_FAILED,
             _ if self.checks().has_undecided() => STATUS_UNDECIDED,
-            _ => self.job.as_ref().map_or(0, |job| job.status),
+            _ => match self.job.as_ref().map_or(0, |job| job.status) {
+                0 if self.departures.has_flaw() => STATUS_MISSING_RESULTS,
+                status => status,
+            },
         }
     }
 }

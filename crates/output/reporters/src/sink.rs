@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use jiff::Timestamp;
+use splay_model::departure::Departure;
 use splay_report::event::{Event, EventKind, StopCause};
 use splay_report::{EndReason, Engine, ResourceUsage, RunDescription};
 
@@ -82,7 +83,7 @@ impl RunSink {
 
     pub fn publish(&mut self, event: &Event) {
         // Each worker warns by itself.
-        if matches!(&event.what, EventKind::Warning { text, .. } if self.state.warnings().texts().contains(text))
+        if matches!(&event.what, EventKind::Departure { departure, .. } if self.state.departures().contains(departure))
         {
             return;
         }
@@ -91,6 +92,12 @@ impl RunSink {
         if let EventKind::Violated { .. } = event.what {
             self.wanted_stop.get_or_insert(StopCause::Violated);
         }
+    }
+
+    /// Records a departure that the engine has found, and that concerns no single instance.
+    pub fn depart(&mut self, departure: Departure) {
+        let what = EventKind::Departure { instance: 0, departure: Box::new(departure) };
+        self.publish(&Event { at: self.state.latest(), what });
     }
 
     /// Why the engine has to stop its instances: a check is violated, or the run's output or results would be lost.
@@ -199,6 +206,16 @@ mod tests {
         assert!(sink.stop(StopCause::Violated, AT));
         assert!(!sink.stop(StopCause::TimeLimit, AT));
         assert_eq!(sink.finish().unwrap(), 1);
+    }
+
+    #[test]
+    fn only_a_flaw_changes_the_exit_status() {
+        use splay_model::departure::{Cause, Severity};
+        for (severity, status) in [(Severity::Note, 0), (Severity::Warning, 0), (Severity::Flaw, 16)] {
+            let mut sink = sink_with(EventKind::Started { instance: 1 });
+            sink.depart(Departure::new(severity, Cause::Machine, "it stalled"));
+            assert_eq!(sink.finish().unwrap(), status);
+        }
     }
 
     #[test]

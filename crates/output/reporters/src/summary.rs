@@ -9,6 +9,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Serialize;
 use splay_model::churn::stats::Distribution;
+use splay_model::departure::{Cause, Departure, Severity};
 use splay_model::layer::LayerSettings;
 use splay_model::quantity::{counted, size_text};
 use splay_report::EndReason;
@@ -22,7 +23,7 @@ use crate::machines::{MachineClock, Outage};
 use crate::reporter::{Reporter, ReporterError};
 use crate::results::{Results, read_json};
 use crate::run_state::{InstanceState, RunState, first_line};
-use crate::warnings;
+use crate::warnings::{self, Departures};
 
 /// Greatest number of failures in the terminal's summary; the files have all.
 const MAX_FAILURES: usize = 10;
@@ -156,6 +157,9 @@ pub fn verdict(run_state: &RunState, folder: &Path, is_quiet: bool) -> String {
     for line in checks.results_line().into_iter().chain(closing_warnings(run_state)) {
         let _ = writeln!(text, "splay: {line}");
     }
+    for flaw in run_state.departures().of(Severity::Flaw) {
+        let _ = writeln!(text, "splay: {}", flaw.labelled());
+    }
     let _ = writeln!(text, "splay: results in {}", folder.display());
     text
 }
@@ -172,13 +176,16 @@ fn closing_warnings(run_state: &RunState) -> Vec<String> {
     warnings
 }
 
-/// All warnings of the run. Those of the events come last, because only they can be many.
-fn all_warnings(run_state: &RunState) -> Vec<String> {
+/// All departures of the run. Those of the events come last, because only they can be many.
+fn all_departures(run_state: &RunState) -> Departures {
     let mut all = warnings::of_command();
-    for text in closing_warnings(run_state).iter().chain(run_state.warnings().texts()) {
-        all.add(text);
+    for line in closing_warnings(run_state) {
+        all.add(&Departure::warning(Cause::Program, line.trim_start_matches("warning: ")));
     }
-    all.texts().to_vec()
+    for departure in run_state.departures().all() {
+        all.add(departure);
+    }
+    all
 }
 
 /// Lists the first few messages. Equal messages share a line; the last line counts the rest.
@@ -331,10 +338,11 @@ struct Summary<'a> {
     stopped_by: Option<StopCause>,
     checks: Checks,
     warnings: Vec<String>,
+    departures: Vec<Departure>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     layers: &'a [LayerSettings],
     #[serde(skip_serializing_if = "Option::is_none")]
-    flaws: Option<Vec<&'a String>>,
+    flaws: Option<Vec<String>>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     mishaps: &'a [String],
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -439,6 +447,8 @@ fn summary<'a>(run_state: &'a RunState, run: &'a RunDescription, started: Timest
             totals.add(run_state.live_share(number), entry.usage().sent_bytes, entry.usage().calls_made);
         }
     }
+    let departures = all_departures(run_state);
+    let has_flaws_key = run_state.job().is_some() || departures.has_flaw();
     Summary {
         app: &run.app,
         started_at: started.to_string(),
@@ -446,9 +456,10 @@ fn summary<'a>(run_state: &'a RunState, run: &'a RunDescription, started: Timest
         status: run_state.status(),
         stopped_by: run_state.cause(),
         checks: run_state.checks(),
-        warnings: all_warnings(run_state),
+        warnings: departures.texts(Severity::Warning),
+        departures: departures.all().to_vec(),
         layers: run_state.layers(),
-        flaws: run_state.job().map(|job| job.flaws.iter().chain(&job.disturbances).collect()),
+        flaws: has_flaws_key.then(|| departures.texts(Severity::Flaw)),
         mishaps: run_state.job().map_or(&[], |job| &job.mishaps),
         clocks: run_state.job().and_then(|job| job.clocks.as_deref()),
         outages: run_state.job().map(|job| &job.outages[..]),

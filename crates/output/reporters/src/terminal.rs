@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anstyle::{AnsiColor, Style as Ansi};
 use indicatif::ProgressBar;
+use splay_model::departure::Severity;
 use splay_model::quantity::counted;
 use splay_overlay_svg::svg::shortened;
 use splay_report::EndReason;
@@ -411,7 +412,12 @@ impl Reporter for Terminal {
                     self.line(OutputStream::Err, *instance, at, text.as_bytes(), Some(AnsiColor::Yellow))?;
                 }
             }
-            EventKind::Warning { text, .. } => self.command_line(&format!("warning: {text}"))?,
+            EventKind::Departure { departure, .. } => match departure.severity {
+                Severity::Note if self.style.verbosity == Verbosity::Quiet => {}
+                Severity::Note | Severity::Warning => self.command_line(&departure.labelled())?,
+                // It explains the exit status, so it's among the last lines.
+                Severity::Flaw => {}
+            },
             EventKind::Viewed { instance, view } => {
                 for problem in &view.troubles {
                     let text = problem.to_string();

@@ -1,59 +1,90 @@
-//! The warnings and notes of a run, for its summary.
+//! Collects the [departures](Departure) of a run, for its summary.
 
 use std::sync::{Mutex, PoisonError};
 
+use splay_model::departure::{Cause, Departure, Severity};
 use splay_overlay_svg::svg::shortened;
 use splay_report::status::print_status;
 
-/// A program can cause any number of warnings, and summary.json should stay readable.
-const MAX_WARNINGS: usize = 100;
+/// A program can cause any number of departures, and summary.json should stay readable. Each severity is counted by itself,
+/// so that notes can't crowd out a warning, nor warnings a flaw.
+const MAX_OF_SEVERITY: usize = 100;
 const MAX_CHARACTERS: usize = 1_000;
 
-/// Distinct texts, in the order in which they first came.
+/// Distinct departures, in the order in which they first came.
 #[derive(Debug, Clone, Default)]
-pub struct Warnings(Vec<String>);
+pub struct Departures(Vec<Departure>);
 
-impl Warnings {
-    pub fn add(&mut self, text: &str) {
-        if self.0.len() < MAX_WARNINGS {
-            let text = shortened(text, MAX_CHARACTERS);
-            if !self.0.contains(&text) {
-                self.0.push(text);
-            }
+impl Departures {
+    pub fn add(&mut self, departure: &Departure) {
+        if self.of(departure.severity).count() < MAX_OF_SEVERITY && !self.contains(departure) {
+            self.0.push(abridged(departure));
         }
     }
 
-    pub fn texts(&self) -> &[String] {
+    pub fn contains(&self, departure: &Departure) -> bool {
+        self.0.contains(&abridged(departure))
+    }
+
+    pub fn all(&self) -> &[Departure] {
         &self.0
+    }
+
+    pub fn of(&self, severity: Severity) -> impl Iterator<Item = &Departure> {
+        self.0.iter().filter(move |departure| departure.severity == severity)
+    }
+
+    pub fn texts(&self, severity: Severity) -> Vec<String> {
+        self.of(severity).map(Departure::to_string).collect()
+    }
+
+    pub fn has_flaw(&self) -> bool {
+        self.of(Severity::Flaw).next().is_some()
     }
 }
 
-/// Most of the command's own warnings arise while it reads its input, before there is a sink. A process writes the summary of
+fn abridged(departure: &Departure) -> Departure {
+    Departure {
+        asked: departure.asked.as_deref().map(|asked| shortened(asked, MAX_CHARACTERS)),
+        happened: shortened(&departure.happened, MAX_CHARACTERS),
+        ..departure.clone()
+    }
+}
+
+/// Most of the command's own departures arise while it reads its input, before there is a sink. A process writes the summary of
 /// at most one run, and a run that is forked from a common prefix inherits them.
-static OF_COMMAND: Mutex<Warnings> = Mutex::new(Warnings(Vec::new()));
+static OF_COMMAND: Mutex<Departures> = Mutex::new(Departures(Vec::new()));
 
-/// Prints `splay: warning: TEXT`, and keeps the text for the run's summary.
+/// Prints a note or a warning, and keeps it for the run's summary. A flaw changes the exit status, so it has to go to
+/// [`crate::RunSink::depart`] instead.
+pub fn tell(departure: &Departure) {
+    assert!(departure.severity != Severity::Flaw, "a flaw needs the run's sink: {departure}");
+    print_status(&departure.labelled());
+    keep(departure);
+}
+
+/// [Tells](tell) a warning about the command's options or input files.
 pub fn warn(text: &str) {
-    tell("warning: ", text);
+    tell(&Departure::warning(Cause::Request, text));
 }
 
-/// Prints `splay: note: TEXT`, and keeps the text for the run's summary.
+/// [Tells](tell) a note about them.
 pub fn note(text: &str) {
-    tell("note: ", text);
+    tell(&Departure::note(Cause::Request, text));
 }
 
-/// Prints `splay: TEXT`, and keeps the text for the run's summary.
+/// Like [`note`], but prints no label.
 pub fn remark(text: &str) {
-    tell("", text);
+    print_status(text);
+    keep(&Departure::note(Cause::Request, text));
 }
 
-fn tell(label: &str, text: &str) {
-    print_status(&format!("{label}{text}"));
-    OF_COMMAND.lock().unwrap_or_else(PoisonError::into_inner).add(text);
+fn keep(departure: &Departure) {
+    OF_COMMAND.lock().unwrap_or_else(PoisonError::into_inner).add(departure);
 }
 
 /// What the functions above have printed so far.
-pub(crate) fn of_command() -> Warnings {
+pub(crate) fn of_command() -> Departures {
     OF_COMMAND.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
@@ -62,15 +93,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn warnings_are_distinct_and_bounded() {
-        let mut warnings = Warnings::default();
-        warnings.add(&"long ".repeat(1_000));
+    fn departures_are_distinct_and_bounded_but_keep_a_late_flaw() {
+        let mut departures = Departures::default();
+        departures.add(&Departure::warning(Cause::Program, "long ".repeat(1_000)));
         for number in 0..1_000 {
-            warnings.add(&(number / 2).to_string());
+            departures.add(&Departure::warning(Cause::Program, (number / 2).to_string()));
         }
-        let texts = warnings.texts();
-        assert_eq!(texts.len(), MAX_WARNINGS);
+        let texts = departures.texts(Severity::Warning);
+        assert_eq!(texts.len(), MAX_OF_SEVERITY);
         assert_eq!(texts[1..4], ["0", "1", "2"]);
         assert!(texts[0].chars().count() <= MAX_CHARACTERS);
+        assert!(!departures.has_flaw());
+        departures.add(&Departure::flaw(Cause::Machine, "stalled"));
+        assert!(departures.has_flaw());
     }
 }

@@ -2,9 +2,7 @@
 
 use splay_model::quantity::size_text;
 use splay_protocol::api::{JobEvent, JobEventKind, MissingResults, ResultFile};
-
-/// Exit status of a command if result files are missing.
-pub const STATUS_MISSING_RESULTS: u8 = 16;
+pub use splay_report::status::STATUS_MISSING_RESULTS;
 
 /// The missing result files of a job.
 #[derive(Debug, Default, PartialEq, Eq)]

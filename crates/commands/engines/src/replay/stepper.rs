@@ -135,10 +135,10 @@ impl Stepper {
         let (cancellation, interruption) = (self.cancellation.clone(), self.interruption.clone());
         self.cancellation.set_target(None);
         self.run = Some(self.setup.begin(move |report| {
-            if let Report::Warning { text, .. } = report
+            if let Report::Departure { departure, .. } = report
                 && cancellation.has_halted_run()
             {
-                interruption.replace(Some(text));
+                interruption.replace(Some(departure.to_string()));
             }
         })?);
         self.begin_command();

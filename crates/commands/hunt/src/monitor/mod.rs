@@ -276,7 +276,7 @@ impl RunMonitor {
         }
         let (at, instance, what) = match report {
             Report::Check { instance, at, check } => return self.check(since(at), instance, *check),
-            Report::Warning { text, .. } => return self.warnings.push(text),
+            Report::Departure { departure, .. } => return self.warnings.push(departure.to_string()),
             Report::ThreadDied { instance, at, message, .. } => (at, instance, message),
             Report::Ended { instance, at, reason, .. } => match reason {
                 EndReason::Exit(status) if status != 0 => {

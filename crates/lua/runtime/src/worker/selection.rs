@@ -64,6 +64,6 @@ impl Worker {
     /// Warns of something that concerns no single instance.
     pub fn warn(&self, text: String) {
         let at = self.driver.borrow().wall();
-        (self.sink.borrow_mut())(Report::Warning { instance: 0, at, text });
+        (self.sink.borrow_mut())(Report::warning(0, at, text));
     }
 }

@@ -145,7 +145,7 @@ impl Stage {
                 Report::Ended { instance, reason, .. } => format!("{instance} END {reason:?}"),
                 Report::Started { .. }
                 | Report::Limit { .. }
-                | Report::Warning { .. }
+                | Report::Departure { .. }
                 | Report::Layer { .. }
                 | Report::Viewed { .. }
                 | Report::Check { .. }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use splay_model::churn::{ChurnEvent, ChurnSchedule, NodeAction};
+use splay_model::departure::{Cause, Departure, DepartureKind, Severity};
 use splay_protocol::api::{CHURN_NOT_KEPT, JobEvent, JobEventKind, JobState, TIME_LIMIT, scheduled_event};
 use splay_protocol::job_reports::{JobReport, ReportKind, SentRow};
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
@@ -24,15 +25,14 @@ pub struct Translator {
     faults: BTreeSet<u64>,
     /// The instances that have started at least once.
     started: BTreeSet<u32>,
-    warnings: BTreeSet<String>,
     /// What the events and reports so far have added to the job's outcome.
     pub outcome: JobOutcome,
 }
 
 impl Translator {
     pub fn new(start: f64, instances: u32, schedule: Option<ChurnSchedule>) -> Translator {
-        let (faults, started, warnings, outcome) = Default::default();
-        Translator { start, instances, time_limit: None, schedule, faults, started, warnings, outcome }
+        let (faults, started, outcome) = Default::default();
+        Translator { start, instances, time_limit: None, schedule, faults, started, outcome }
     }
 
     /// Converts seconds since 1970 to the time of the run.
@@ -65,15 +65,12 @@ impl Translator {
             }
             JobEventKind::State { .. } => {}
             JobEventKind::Limit { position, limit, allowed, .. } => {
-                kinds.extend(
-                    self.warning(position, format!("an instance reached the limit {limit} of {allowed}")),
-                );
+                let text = format!("an instance reached the limit {limit} of {allowed}");
+                kinds.push(departed(position, Departure::warning(Cause::Program, text)));
             }
             JobEventKind::Moved { position, from, .. } => {
-                kinds.extend(self.warning(
-                    position,
-                    format!("the instances of {from} start again elsewhere, without their files"),
-                ));
+                let text = format!("the instances of {from} start again elsewhere, without their files");
+                kinds.push(departed(position, Departure::warning(Cause::Machine, text)));
                 if !from.is_empty() {
                     let mishap = format!("{from} lost its instances");
                     if !self.outcome.mishaps.contains(&mishap) {
@@ -83,10 +80,9 @@ impl Translator {
                 }
             }
             JobEventKind::Note { text } => {
-                if text.starts_with(CHURN_NOT_KEPT) {
-                    self.outcome.flaws.push(text.clone());
-                }
-                kinds.extend(self.warning(0, text));
+                let severity =
+                    if text.starts_with(CHURN_NOT_KEPT) { Severity::Flaw } else { Severity::Warning };
+                kinds.push(departed(0, Departure::new(severity, Cause::Unknown, text)));
             }
         }
         kinds.into_iter().map(|what| Event { at, what }).collect()
@@ -124,14 +120,14 @@ impl Translator {
                     what: untyped::report_of(kind, text)?,
                 });
             }
-            ReportKind::Lost { why } => {
-                if !self.outcome.flaws.contains(&why) {
-                    self.outcome.flaws.push(why);
-                }
-                return None;
+            ReportKind::Lost { why } => departed(
+                instance,
+                Departure::flaw(Cause::Unknown, why).of_kind(DepartureKind::MissingResults),
+            ),
+            ReportKind::Warning { .. } | ReportKind::Note { .. } => departed(instance, what.departure()?),
+            ReportKind::Output { text, .. } if instance == 0 => {
+                departed(0, Departure::warning(Cause::Unknown, text))
             }
-            ReportKind::Warning { text } => self.warning(instance, text)?,
-            ReportKind::Output { text, .. } if instance == 0 => self.warning(instance, text)?,
             ReportKind::Layer { layer } => EventKind::Layer { layer: Box::new(layer) },
             ReportKind::OnLinks { kind, messages } => EventKind::Counted {
                 kinds: vec![(kind, MessageCounts { on_links: messages, ..MessageCounts::default() })],
@@ -184,11 +180,10 @@ impl Translator {
         };
         Some(Event { at, what })
     }
+}
 
-    /// Each machine sends the same warnings. Warnings of the whole job have the instance 0.
-    fn warning(&mut self, instance: u32, text: String) -> Option<EventKind> {
-        self.warnings.insert(text.clone()).then_some(EventKind::Warning { instance, text })
-    }
+fn departed(instance: u32, departure: Departure) -> EventKind {
+    EventKind::Departure { instance, departure: Box::new(departure) }
 }
 
 fn end_reason(OwnEnd { ending, exit_code, limit }: OwnEnd, detail: String) -> EndReason {
@@ -254,14 +249,14 @@ mod tests {
 
     #[test]
     fn churn_that_was_not_kept_is_a_flaw() {
-        for (text, flaws) in [(CHURN_NOT_KEPT, 1), ("another note", 0)] {
+        for (text, severity) in [(CHURN_NOT_KEPT, Severity::Flaw), ("another note", Severity::Warning)] {
             let mut translator = Translator::new(0.0, 1, None);
-            translator.event(JobEvent {
+            let events = translator.event(JobEvent {
                 number: 1,
                 at: 1.0,
                 what: JobEventKind::Note { text: text.to_owned() },
             });
-            assert_eq!(translator.outcome.flaws.len(), flaws);
+            assert_eq!(events[0].what, departed(0, Departure::new(severity, Cause::Unknown, text)));
         }
     }
 }

@@ -15,6 +15,7 @@ use splay_engines::report::draw::draw;
 use splay_engines::report::run_folder::RunFolder;
 use splay_engines::run::place_instances;
 use splay_import::churn::expand_schedule;
+use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::host::HOSTS_FILE;
 use splay_protocol::api::{Job, JobState, Kill, LogLine, Submit, Submitted};
 use splay_protocol::job_reports::{JobReport, ReportKind};
@@ -27,7 +28,7 @@ use splay_reporters::machines::MAX_CLOCK_ERROR;
 use splay_reporters::results::Results;
 use splay_reporters::run_state::JobOutcome;
 use splay_reporters::summary::instances;
-use splay_reporters::warnings::{note, remark, warn};
+use splay_reporters::warnings::{note, remark, tell, warn};
 
 use super::events::Translator;
 use super::files::FileUses;
@@ -36,7 +37,6 @@ use crate::testbed::client::{Client, is_temporary, retry};
 use crate::testbed::delivery::Delivery;
 use crate::testbed::fetch_job;
 use crate::testbed::follow::{self, JobUpdate};
-use crate::testbed::missing_results::STATUS_MISSING_RESULTS;
 use crate::testbed::outcome::{goes_on_text, state_text};
 use crate::testbed::up::Testbed;
 
@@ -175,7 +175,7 @@ impl FollowedJob<'_> {
                             now.as_secs()
                         );
                         translator.outcome.mishaps.push(text.clone());
-                        translator.outcome.disturbances.push(text);
+                        self.sink.depart(Departure::flaw(Cause::Machine, text));
                     }
                     if is_out_of_time || testbed.splayd_count() == 0 {
                         self.kill();
@@ -247,19 +247,31 @@ impl FollowedJob<'_> {
     }
 
     /// Reports the ways in which the machines have made the run differ from its plan.
-    fn add_conditions(&self, job: &Job, outcome: &mut JobOutcome, folder: &Results) -> Result<(), Failure> {
+    fn add_conditions(
+        &mut self,
+        job: &Job,
+        outcome: &mut JobOutcome,
+        folder: &Results,
+    ) -> Result<(), Failure> {
         (outcome.clocks, outcome.outages) = (self.conditions.clocks(job), self.conditions.outages());
-        outcome.disturbances.extend(self.files.unsent(&self.run.spec.common.app, self.run.submit));
-        outcome.disturbances.extend(self.conditions.disturbances());
-        outcome.mishaps.extend(self.conditions.disturbances());
+        if let Some(text) = self.files.unsent(&self.run.spec.common.app, self.run.submit) {
+            self.sink.depart(Departure::flaw(Cause::Request, text));
+        }
+        for text in self.conditions.disturbances() {
+            self.sink.depart(Departure::flaw(Cause::Machine, &text));
+            outcome.mishaps.push(text);
+        }
         let violation = self.sink.state().check_results().violations().first();
         if let Some(text) = violation.and_then(|violation| self.conditions.silence_before(violation.at))
             && outcome.mishaps.is_empty()
         {
-            warn(&format!("{text}, shortly before the violation"));
+            tell(&Departure::warning(Cause::Machine, format!("{text}, shortly before the violation")));
             outcome.mishaps.push(text);
         }
-        for text in self.conditions.warnings().into_iter().chain(self.files.left_behind()) {
+        for text in self.conditions.warnings() {
+            tell(&Departure::warning(Cause::Machine, text));
+        }
+        if let Some(text) = self.files.left_behind() {
             warn(&text);
         }
         if let Some(text) = self.files.unfetched() {
@@ -274,10 +286,13 @@ impl FollowedJob<'_> {
 
     /// The controller can declare the time limit after the instances have ended: their reports may have been held up, or its
     /// clock may be fast.
-    fn correct_end(&self, job: &Job, outcome: &mut JobOutcome) {
+    fn correct_end(&mut self, job: &Job, outcome: &mut JobOutcome) {
         let Some(seconds) = job.duration() else { return };
         let is_early = seconds + MAX_CLOCK_ERROR.as_secs_f64() < job.submission.max_time;
-        if !is_early || !job.summary.is_at_time_limit() || !outcome.flaws.is_empty() {
+        let departures = self.sink.state().departures().all();
+        let is_incomplete =
+            departures.iter().any(|departure| departure.kind == DepartureKind::MissingResults);
+        if !is_early || !job.summary.is_at_time_limit() || is_incomplete {
             return;
         }
         let was_stopped = job.members.iter().any(|member| member.ending == Some(Ending::Stopped));
@@ -286,7 +301,7 @@ impl FollowedJob<'_> {
                 "the run was stopped after only {seconds:.1} s, because the controller's clock ran ahead"
             );
             outcome.mishaps.push(text.clone());
-            outcome.disturbances.push(text);
+            self.sink.depart(Departure::flaw(Cause::Machine, text));
         }
         // Churn or faults can leave a run without instances until its limit.
         if was_stopped || job.churn.is_none() && job.submission.faults.is_none() {
@@ -321,14 +336,14 @@ impl FollowedJob<'_> {
         outcome.machines.extend(job.members.iter().map(|member| member.splayd_name.clone()));
         let unfinished = self.sink.state().unfinished().len();
         if unfinished > 0 {
-            outcome
-                .flaws
-                .push(format!("the job's history lacks the end of {}", instances(unfinished as u32)));
+            self.lack(format!("the job's history lacks the end of {}", instances(unfinished as u32)));
         }
         let fetch = || revive().and_then(|()| results::fetch(&self.client, &job, self.run.spec, folder));
         let failure = match retry(fetch) {
             Ok(flaws) => {
-                outcome.flaws.extend(flaws);
+                for text in flaws {
+                    self.lack(text);
+                }
                 None
             }
             Err(failure) => Some(failure),
@@ -342,13 +357,16 @@ impl FollowedJob<'_> {
             Some(failure) => failure.status(),
             // A full log can lack the report of an error.
             None if job.failed > 0 || job.thread_errors > 0 => STATUS_INSTANCE_FAILED,
-            None if !outcome.flaws.is_empty() || !outcome.disturbances.is_empty() => STATUS_MISSING_RESULTS,
             None => 0,
         };
-        outcome.flaws.extend(cut_short.iter().chain(&failure).map(ToString::to_string));
-        for flaw in outcome.flaws.iter().chain(&outcome.disturbances) {
-            print_status(flaw);
+        for failure in cut_short.iter().chain(&failure) {
+            self.lack(failure.to_string());
         }
         Ok(self.sink.finish_job(outcome)?)
+    }
+
+    /// Records why the results are incomplete.
+    fn lack(&mut self, why: String) {
+        self.sink.depart(Departure::flaw(Cause::Unknown, why).of_kind(DepartureKind::MissingResults));
     }
 }

@@ -15,9 +15,9 @@ pub fn report_of(kind: String, text: String) -> Option<ReportKind> {
                 "an instance wrote more than max_log_bytes, and samples may have been among its lost lines";
             Some(ReportKind::Lost { why: why.to_owned() })
         }
-        "system" => {
-            text.strip_prefix("[splayd] warning: ").map(|text| ReportKind::Warning { text: text.to_owned() })
-        }
+        "system" => text
+            .strip_prefix("[splayd] warning: ")
+            .map(|text| ReportKind::Warning { text: text.to_owned(), departure: None }),
         "err" => violation_in(&text).or_else(|| thread_error_in(&text)),
         "out" => SampleLine::parse(&text).map(|SampleLine { name, value, key }| ReportKind::Sample {
             name,
@@ -61,7 +61,7 @@ mod tests {
         assert_eq!(read("out", "measured hops 2.5 a key"), Some(sample));
         assert_eq!(
             read("system", "[splayd] warning: slow"),
-            Some(ReportKind::Warning { text: "slow".into() })
+            Some(ReportKind::Warning { text: "slow".into(), departure: None })
         );
         assert_eq!(read("system", "[splayd] at site 3 of the topology"), None);
         let died = read("err", "[splay.events] E: thread: 1 DIE (error: a.lua:2: boom)");

@@ -125,7 +125,7 @@ impl WorkerTotals {
         }
         for text in drops.iter().filter_map(|(cause, _)| cause.warning()).chain(driver.warnings()) {
             if self.is_new_topic(text) {
-                sink(Report::Warning { instance: 0, at, text: text.to_owned() });
+                sink(Report::warning(0, at, text.to_owned()));
             }
         }
         if !rows.is_empty() {

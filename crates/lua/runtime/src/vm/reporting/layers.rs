@@ -53,7 +53,7 @@ impl Ctx {
         let mut warnings = self.totals.layers.warnings.borrow_mut();
         if warnings.len() < MAX_WARNINGS && warnings.insert(text.clone()) {
             let (instance, at) = (self.number(), self.driver().wall());
-            self.report(Report::Warning { instance, at, text });
+            self.report(Report::warning(instance, at, text));
         }
     }
 

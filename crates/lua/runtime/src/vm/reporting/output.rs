@@ -1,6 +1,7 @@
 //! Reports of an instance to its host besides its end: lines of output and limits.
 
 use splay_drivers::system::file_system::FileSystem;
+use splay_model::departure::{Cause, Departure};
 
 use crate::host::{CallStep, OutputStream, Report, Sample};
 use crate::vm::ctx::Ctx;
@@ -25,12 +26,18 @@ impl Ctx {
         }
     }
 
-    /// Warns the user, once for each topic in a worker.
+    /// Warns of something that the program does, once for each topic in a worker.
     #[cold]
     pub(crate) fn warn(&self, topic: &'static str, text: impl FnOnce() -> String) {
+        self.depart(topic, || Departure::warning(Cause::Program, text()));
+    }
+
+    /// Reports a departure, once for each topic in a worker.
+    #[cold]
+    pub fn depart(&self, topic: &'static str, departure: impl FnOnce() -> Departure) {
         if self.totals.is_new_topic(topic) {
             let (instance, at) = (self.number, self.driver.borrow().wall());
-            self.report(Report::Warning { instance, at, text: text() });
+            self.report(Report::Departure { instance, at, departure: Box::new(departure()) });
         }
     }
 
