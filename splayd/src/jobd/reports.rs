@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
-use splay_drivers::lua_files::{self, LoadedFile, Origin};
+use splay_files::lua_files::{self, LoadedFile, Origin};
 use splay_model::Limits;
 use splay_model::departure::{Cause, Departure};
 use splay_model::message_kind::CountsByKind;

@@ -1,5 +1,5 @@
 //! Stands in for the functions of the C library that use a file or an environment variable by its name, and passes the name to
-//! [`splay_drivers::opened_files`] and [`splay_drivers::snapshot`]. LuaJIT, the runtime, C modules and `ffi` all call these
+//! [`splay_files::opened_files`] and [`splay_files::snapshot`]. LuaJIT, the runtime, C modules and `ffi` all call these
 //! functions. `build.rs` gives each hook the names of the functions that it replaces.
 
 use std::borrow::Cow;
@@ -9,8 +9,8 @@ use std::path::Path;
 use std::sync::{LazyLock, Once};
 
 use libc::{AT_FDCWD, FILE, mode_t};
-use splay_drivers::opened_files::{self, Use};
-use splay_drivers::snapshot;
+use splay_files::opened_files::{self, Use};
+use splay_files::snapshot;
 use splay_reporters::warnings::warn;
 use splay_runtime::c_modules;
 use splay_runtime::host::InstanceMode;

@@ -23,8 +23,8 @@ fn main() -> ExitCode {
         snapshot::join_if_shared();
         pool::take_child_mark()
     };
-    splay_drivers::lua_files::start();
-    splay_drivers::mirror::start_if_requested();
+    splay_files::lua_files::start();
+    splay_files::mirror::start_if_requested();
     // If an instance were the first to read the variable, it would count as an input of the run.
     splay_model::invariants::are_checked();
     splay_services::init();

@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use splay_drivers::lua_files::{self, RenamedModules};
+use splay_files::lua_files::{self, RenamedModules};
 use splay_runtime::requires::{module_files, required};
 
 use crate::program_files::{folder_of, own_layers};

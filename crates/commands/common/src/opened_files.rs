@@ -1,11 +1,11 @@
-//! Passes the list of [`splay_drivers::opened_files`] from a child process to its parent, as a JSON file.
+//! Passes the list of [`splay_files::opened_files`] from a child process to its parent, as a JSON file.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
-use splay_drivers::opened_files;
-pub use splay_drivers::opened_files::{Inputs, Listing, OpenedFile, Stamp, Variables, fingerprint};
+use splay_files::opened_files;
+pub use splay_files::opened_files::{Inputs, Listing, OpenedFile, Stamp, Variables, fingerprint};
 
 use crate::failure::Failure;
 

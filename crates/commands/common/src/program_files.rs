@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use splay_drivers::{lua_files, opened_files};
+use splay_files::{lua_files, opened_files};
 pub use splay_runtime::requires::module_files;
 use splay_runtime::requires::required;
 

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use splay_drivers::snapshot::BUNDLED;
+use splay_files::snapshot::BUNDLED;
 use splay_model::similarity::most_similar;
 use splay_runtime::registry::{bundled_file, bundled_files, bundled_module};
 use splay_runtime::requires::{module_files, required};

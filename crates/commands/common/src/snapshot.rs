@@ -1,10 +1,10 @@
-//! Starts a command's [snapshot](splay_drivers::snapshot) of its files, passes it to child processes, and tells the user about
+//! Starts a command's [snapshot](splay_files::snapshot) of its files, passes it to child processes, and tells the user about
 //! edits that it has hidden.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-pub use splay_drivers::snapshot::*;
+pub use splay_files::snapshot::*;
 
 use crate::failure::{Failure, print_status};
 

@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use libc::{RTLD_GLOBAL, RTLD_NOLOAD, RTLD_NOW};
 use rustix::fs::{MemfdFlags, memfd_create};
-use splay_drivers::snapshot;
+use splay_files::snapshot;
 
 use crate::vm::Ctx;
 

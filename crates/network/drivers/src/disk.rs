@@ -7,7 +7,7 @@
 //! MiB. Operating systems write older ones by themselves. Without the sandbox, object stores and files of C
 //! modules are in the current folder.
 
-use crate::snapshot;
+use splay_files::snapshot;
 
 mod buffer;
 mod losses;

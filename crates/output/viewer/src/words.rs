@@ -159,7 +159,7 @@ pub fn sources(program: &Path) -> Vec<String> {
 }
 
 fn read_text(path: &Path) -> std::io::Result<String> {
-    std::io::read_to_string(&splay_drivers::snapshot::read(path)?[..])
+    std::io::read_to_string(&splay_files::snapshot::read(path)?[..])
 }
 
 fn names_in(text: &str) -> impl Iterator<Item = &str> {

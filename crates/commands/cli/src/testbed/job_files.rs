@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use splay_common::failure::Failure;
 use splay_common::program_files::{ProgramFiles, files_below};
-use splay_drivers::{lua_files, opened_files};
+use splay_files::{lua_files, opened_files};
 use splay_model::quantity::size_text;
 use splay_protocol::api::SubmitFile;
 

@@ -12,7 +12,7 @@ use splay_common::failure::{Failure, print_status};
 use splay_common::program_files::{folder_of, read_file};
 use splay_common::shipped::{self, released};
 use splay_common::snapshot::{BUNDLED, Content};
-use splay_drivers::lua_files;
+use splay_files::lua_files;
 
 use crate::sim::args::SimArgs;
 use crate::sim::recording::{Header, Trailer, short_list};

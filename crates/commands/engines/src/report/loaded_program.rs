@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use splay_common::program_files::{folder_of, module_files};
-use splay_drivers::lua_files::{self, LoadedFile, Origin};
+use splay_files::lua_files::{self, LoadedFile, Origin};
 use splay_report::event::Event;
 use splay_reporters::reporter::{Reporter, ReporterError};
 use splay_reporters::results::{Results, WriteError};

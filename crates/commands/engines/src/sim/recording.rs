@@ -129,7 +129,7 @@ pub fn create(
     let file = File::create(path).map_err(unwritten)?;
     let entries = BufWriter::new(file.try_clone().map_err(unwritten)?);
     let recorder = Recorder::to(Box::new(entries), &header).map_err(unwritten)?;
-    splay_drivers::opened_files::start();
+    splay_files::opened_files::start();
     let recording = RecordingFile { path: path.to_owned(), file };
     Ok((if notes { recorder.with_notes() } else { recorder }, recording))
 }

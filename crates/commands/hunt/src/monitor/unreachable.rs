@@ -3,7 +3,7 @@
 //! Every other check registers itself when the program declares it. A correct program never executes this one, so no run can tell
 //! it from a program that has forgotten its checks. Only the code that the run has loaded shows the difference.
 
-use splay_drivers::lua_files;
+use splay_files::lua_files;
 
 /// The check's own names are arguments of calls that were never made.
 pub const NAME: &str = "check.unreachable";

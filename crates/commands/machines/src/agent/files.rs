@@ -1,4 +1,4 @@
-//! The agent's mirror of the user's files. [`splay_drivers::mirror`] is the side of the runs.
+//! The agent's mirror of the user's files. [`splay_files::mirror`] is the side of the runs.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use crossbeam_channel::Sender;
 use splay_common::opened_files::Stamp;
 use splay_common::program_files::files_below;
-use splay_drivers::mirror::{self, ABOUT_COMMAND, ABOUT_FILE};
+use splay_files::mirror::{self, ABOUT_COMMAND, ABOUT_FILE};
 
 use super::Input;
 use crate::link::Outbox;

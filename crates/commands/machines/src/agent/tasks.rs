@@ -18,7 +18,7 @@ use splay_common::failure::STATUS_INTERRUPTED;
 use splay_common::opened_files;
 use splay_common::pool::CHILD_VARIABLE;
 use splay_common::program_files::files_below;
-use splay_drivers::mirror;
+use splay_files::mirror;
 
 use super::Input;
 use crate::link::Outbox;

@@ -5,7 +5,7 @@ mod reports;
 
 use std::path::PathBuf;
 
-use splay_drivers::snapshot;
+use splay_files::snapshot;
 use splay_model::message_kind;
 
 use super::rpc::urpc;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use md5::{Digest as _, Md5};
-use splay_drivers::lua_files;
+use splay_files::lua_files;
 
 use crate::host::{FileNote, InstanceConfig, InstanceMode, SandboxConfig};
 use crate::native;

@@ -34,7 +34,7 @@ impl Setup {
         sink: Rc<RefCell<dyn FnMut(Report)>>,
         totals: Rc<WorkerTotals>,
     ) -> Setup {
-        splay_drivers::caller::identify_with(super::Ctx::is_any_running);
+        splay_files::caller::identify_with(super::Ctx::is_any_running);
         let InstanceConfig { program, arguments, mode, compact, .. } = config.clone();
         Setup {
             program,

@@ -6,10 +6,10 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use splay_files::caller;
 use splay_model::seed::SplitMix64;
 
 use super::{FileLoss, LostChange, UnsyncedWrite};
-use crate::caller;
 
 /// Changes that a power failure can undo. Of more, the oldest are durable.
 const MAX_CHANGES: usize = 64;

@@ -8,8 +8,8 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
-use crate::opened_files::{self, Use};
-use crate::{mirror, snapshot};
+use splay_files::opened_files::{self, Use};
+use splay_files::{mirror, snapshot};
 
 /// Beginning of the names that `os.tmpname` gives in a simulation. They are the same in all simulations.
 const TEMPORARY: &str = "/tmp/splay-sim-";

@@ -5,7 +5,7 @@ use std::ffi::CStr;
 use std::path::PathBuf;
 
 use splay_compat::lexer::TokenKind;
-use splay_drivers::lua_files;
+use splay_files::lua_files;
 use splay_lua53::bridge::{Value, call, push_results};
 use splay_lua53::sandbox::Budget;
 use splay_lua53::spellings::{miss_warning, other_spellings};

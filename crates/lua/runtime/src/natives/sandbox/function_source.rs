@@ -25,7 +25,7 @@ fn chunk_text(cx: &Ctx, chunk: &[u8]) -> Option<Vec<u8>> {
         return Some(program.text.clone());
     }
     let file = own.directory.get()?.join(std::str::from_utf8(file).ok()?);
-    splay_drivers::snapshot::read(&file).ok().map(|source| prepare(&source).into_owned())
+    splay_files::snapshot::read(&file).ok().map(|source| prepare(&source).into_owned())
 }
 
 /// Returns the text of a chunk that does what the function does. Its upvalues are nil there, as in a dump.

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use splay_drivers::lua_files;
+use splay_files::lua_files;
 
 use crate::program::{Program, ProgramError};
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use mlua::ffi;
-use splay_drivers::lua_files;
+use splay_files::lua_files;
 use splay_model::similarity::most_similar;
 
 use super::own_modules::{BUILTIN_PREFIX, ask_for_builtin, is_replaced};

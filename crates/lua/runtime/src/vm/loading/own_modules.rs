@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::path::Path;
 
 use rustc_hash::FxHashMap;
-use splay_drivers::lua_files;
+use splay_files::lua_files;
 
 use crate::registry::sources;
 use crate::requires::module_files;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use mlua::ffi;
 use rustc_hash::FxHashMap;
-use splay_drivers::lua_files;
+use splay_files::lua_files;
 
 use super::libraries::{load_file, load_module, search_embedded, store_require};
 use super::own_modules::ReplacedLibraries;

@@ -29,7 +29,7 @@ pub(crate) fn is_hidden() -> bool {
 }
 
 /// Lets the runtime use files for itself while an instance runs. They become neither inputs of the run nor part of its snapshot.
-pub(crate) fn as_host<T>(access: impl FnOnce() -> T) -> T {
+pub fn as_host<T>(access: impl FnOnce() -> T) -> T {
     let was_hidden = IS_HIDDEN.replace(true);
     let result = access();
     IS_HIDDEN.set(was_hidden);

@@ -219,7 +219,7 @@ fn patterns(command: &[u8]) -> Vec<PathBuf> {
 }
 
 /// The parts of a shell command that can name a file.
-pub(crate) fn words_of(command: &[u8]) -> impl Iterator<Item = &Path> {
+pub fn words_of(command: &[u8]) -> impl Iterator<Item = &Path> {
     let words = command.split(|byte| SHELL_SEPARATORS.contains(byte));
     // A name with spaces is in quotes.
     let quoted = [b'"', b'\''].map(|quote| command.split(move |byte| *byte == quote).skip(1).step_by(2));
@@ -250,7 +250,7 @@ pub fn note_command(command: &[u8]) {
 }
 
 /// Notes a folder that has to exist, because a simulated instance creates a file in its own copy of it.
-pub(crate) fn note_output_folder(path: &Path) {
+pub fn note_output_folder(path: &Path) {
     if let Some(mut list) = list() {
         list.output_folders.insert(path.to_owned());
     }
