@@ -9,7 +9,7 @@ use splay_model::ListError;
 use splay_model::script::SourceError;
 use splay_overlay_svg::{PictureKind, PlotError};
 use splay_protocol::api::ErrorCode;
-use splay_reporters::results::WriteError;
+use splay_reporters::results::{ReadError, WriteError};
 use splay_runtime::program::ProgramError;
 
 pub use splay_report::status::{
@@ -273,6 +273,12 @@ impl Failure {
 impl From<WriteError> for Failure {
     fn from(WriteError { path, source }: WriteError) -> Failure {
         Failure::Write { path, source }
+    }
+}
+
+impl From<ReadError> for Failure {
+    fn from(ReadError { path, source }: ReadError) -> Failure {
+        Failure::Read { path, source }
     }
 }
 

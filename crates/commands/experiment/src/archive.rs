@@ -121,7 +121,7 @@ pub fn pack(args: &PackArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, 
             format!("{} missing: splay experiment run {}", runs_are(missing), args.file.file.display());
         return Err(Failure::NotFound(message));
     }
-    report.warnings = warnings::print(loaded.warnings(&report.records), warnings::of_runs(&report.records));
+    report.warnings = warnings::print(loaded.warnings(&report.records)?, warnings::of_runs(&report.records));
     report.write(false)?;
     let name = loaded.store.name();
     let output = args.output.clone().unwrap_or_else(|| PathBuf::from(format!("{name}.tar.gz")));

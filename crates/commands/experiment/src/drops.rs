@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 use splay_model::drops::DropCause;
+use splay_reporters::summary::Summary;
 use splay_reporters::traffic::DROPS_NAME;
 
 use crate::parts;
@@ -36,12 +37,12 @@ fn rows(folder: &Path, name: &str) -> impl Iterator<Item = (f64, f64)> {
 }
 
 /// The sums of a run, for the causes that it has counted.
-pub fn sums(folder: &Path) -> BTreeMap<String, f64> {
+pub fn sums(folder: &Path, summary: &Summary) -> BTreeMap<String, f64> {
     let sum = |name: String| {
         let packets = rows(folder, &name).fold(0.0, |sum, (_, packets)| sum + packets);
         (name, packets)
     };
-    parts::counted(folder).into_iter().filter(|name| is_drops(name)).map(sum).collect()
+    parts::counted(folder, Some(summary)).into_iter().filter(|name| is_drops(name)).map(sum).collect()
 }
 
 /// The drops in each whole second of a run.

@@ -411,7 +411,7 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
         let message = format!("{state}: splay experiment run {}{flags}", loaded.experiment.path.display());
         return Err(Failure::NotFound(message));
     }
-    report.warnings = warnings::print(loaded.warnings(&report.records), warnings::of_runs(&report.records));
+    report.warnings = warnings::print(loaded.warnings(&report.records)?, warnings::of_runs(&report.records));
     if file.seeding.is_none() {
         loaded.warn_of_earlier_seeding();
     }

@@ -8,7 +8,8 @@ use splay_machines::{EarlierName, NetworkArgs, Target};
 use splay_model::host::{HOSTS_FILE, HostRecord};
 use splay_model::quantity::counted;
 use splay_model::seed::Seeding;
-use splay_reporters::results::read_json;
+use splay_reporters::results::{ReadError, read_if_present};
+use splay_reporters::summary::Summary;
 
 use crate::check::CommandLine;
 use crate::engine::Engine;
@@ -118,9 +119,8 @@ impl Loaded {
 
     /// Whether a job has used as many machines as it would on a testbed of this size.
     fn could_span(&self, job: &RunRecord, machines: usize) -> bool {
-        let instances = read_json(&self.store.run(&job.id).join("summary.json"))["instances"].as_u64();
-        !job.succeeded()
-            || instances.is_none_or(|instances| job.hosts.len() == machines.min(instances as usize))
+        let spans = |summary: Summary| job.hosts.len() == machines.min(summary.instances as usize);
+        !job.succeeded() || Summary::read(&self.store.run(&job.id)).is_ok_and(spans)
     }
 
     /// The machines on which an engine has executed some of the planned runs, the latest first.
@@ -175,12 +175,16 @@ impl Loaded {
     }
 
     /// Warns if the real runs of an engine differ in their processors, which a plot would show as an effect of their levels.
-    pub fn warn_of_processors(&self, records: &[RunRecord], warnings: &mut Vec<String>) {
+    pub fn warn_of_processors(
+        &self,
+        records: &[RunRecord],
+        warnings: &mut Vec<String>,
+    ) -> Result<(), ReadError> {
         for engine in [Engine::Run, Engine::Testbed] {
             let mut kinds: BTreeMap<BTreeSet<String>, Vec<&RunRecord>> = BTreeMap::new();
             for record in records.iter().filter(|record| record.engine == engine && record.succeeded()) {
-                let hosts = read_json(&self.store.run(&record.id).join(HOSTS_FILE));
-                let hosts: Vec<HostRecord> = serde_json::from_value(hosts).unwrap_or_default();
+                let path = self.store.run(&record.id).join(HOSTS_FILE);
+                let hosts: Vec<HostRecord> = read_if_present(&path)?.unwrap_or_default();
                 if !hosts.is_empty() {
                     kinds.entry(hosts.into_iter().map(|host| host.cpu).collect()).or_default().push(record);
                 }
@@ -200,6 +204,7 @@ impl Loaded {
                 Vec::from_iter(kinds.into_iter().map(describe)).join("; ")
             ));
         }
+        Ok(())
     }
 
     /// Names the machines of the real runs, and those of stored runs that are left out.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use splay_reporters::counted::WIRE_BYTES;
 use splay_reporters::counters::COLUMNS;
 use splay_reporters::measures::{ACTIVE, Timed, is_auxiliary, service_throughput, workload_seconds};
+use splay_reporters::summary::Summary;
 
 use crate::drops::is_drops;
 use crate::parts;
@@ -184,9 +185,9 @@ pub fn counters(folder: &Path) -> BTreeMap<String, Vec<(f64, f64)>> {
 }
 
 /// Computes the metrics of a run from its files: the engine's counters for each node, and the statistics of each measure.
-pub fn of_run(folder: &Path) -> Metrics {
+pub fn of_run(folder: &Path, summary: Option<&Summary>) -> Metrics {
     let messages = counters(folder).get("messages").map(|rows| rows.iter().map(|row| row.1).sum());
-    let of_engine = traffic::metrics(folder, messages).into_iter();
+    let of_engine = summary.into_iter().flat_map(|summary| traffic::metrics(folder, summary, messages));
     let metrics = of_engine.map(|(name, value)| (format!("{ENGINE}{name}"), value)).collect();
     with_measures(&metrics, folder, Duration::ZERO)
 }
@@ -335,13 +336,13 @@ mod tests {
     fn each_metric_has_a_name_of_its_own() {
         let folder = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
-        write("summary.json", r#"{"instances": 1, "duration_seconds": 2.5}"#);
+        let summary = Summary { instances: 1, duration_seconds: 2.5, ..Summary::default() };
         let samples =
             ["duration,10", "duration,20", "hops,1", "hops.count,7", "hops.rate,9", "retry.count,3"]
                 .map(|sample| format!("1,1,{sample},\n"));
         write("samples.csv", &format!("seconds,instance,measure,value,key\n{}", samples.concat()));
-        parts::keep_parts(folder.path(), "r1").unwrap();
-        let figures = of_run(folder.path());
+        parts::keep_parts(folder.path(), "r1", Some(&summary)).unwrap();
+        let figures = of_run(folder.path(), Some(&summary));
         let value = |name: &str| figures[name];
         assert_eq!([value("engine.duration"), value("duration"), value("duration.mean")], [2.5, 15.0, 15.0]);
         assert_eq!([value("duration.rate"), value("hops.rate")], [0.8, 9.0]);
@@ -350,7 +351,16 @@ mod tests {
         let summary: Vec<&str> = names.iter().copied().filter(|name| is_in_summary(name, &names)).collect();
         assert_eq!(
             summary,
-            ["duration", "engine.duration", "hops", "hops.count.mean", "hops.rate", "retry.count"]
+            [
+                "bytes",
+                "calls",
+                "duration",
+                "engine.duration",
+                "hops",
+                "hops.count.mean",
+                "hops.rate",
+                "retry.count"
+            ]
         );
         assert_eq!(
             measures_in(&names),
@@ -362,10 +372,8 @@ mod tests {
     fn files_of_a_run_become_metrics() {
         let folder = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| std::fs::write(folder.path().join(name), text).unwrap();
-        write(
-            "summary.json",
-            r#"{"instances": 4, "duration_seconds": 2.5, "usage": {"sent_bytes": 400, "calls_made": 8}}"#,
-        );
+        let mut summary = Summary { instances: 4, duration_seconds: 2.5, ..Summary::default() };
+        summary.usage.fields.sent_bytes = 400;
         write(
             "samples.csv",
             "seconds,instance,measure,value,key\n1,1,hops,3,\"two\nlines\"\n1,2,hops,1,a\n2,1,hops,2,\n",
@@ -374,9 +382,9 @@ mod tests {
             "counters.csv",
             "seconds,live,messages,bytes,calls,drops,cpu_seconds\n0,4,10,0,0,,0.1\n1,4,20,0,0,,0.1\n",
         );
-        parts::keep_parts(folder.path(), "r1").unwrap();
+        parts::keep_parts(folder.path(), "r1", Some(&summary)).unwrap();
         assert_eq!(samples(folder.path())[0].key, "two\nlines");
-        let figures = of_run(folder.path());
+        let figures = of_run(folder.path(), Some(&summary));
         assert_eq!(figures["bytes"], 100.0);
         assert_eq!(
             (figures["hops"], figures["hops.count"], figures["hops.median"], figures["hops.p99"]),

@@ -5,13 +5,15 @@
 //! mode of its largest one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 
+use serde::Deserialize;
 use splay_engines::input::jit::Jit;
 use splay_engines::run::spec::automatic_jit;
 use splay_engines::sim::release;
 use splay_engines::sim::spec::LuaStates;
-use splay_reporters::results::read_json;
+use splay_reporters::results::{self, ReadError};
 
 use crate::engine::{Engine, Mode};
 use crate::factor::Role;
@@ -72,18 +74,21 @@ impl Loaded {
     }
 
     /// Warns of stored runs of one engine that ran in different modes.
-    pub fn warn_of_modes(&self, records: &[RunRecord], warnings: &mut Vec<String>) {
+    pub fn warn_of_modes(&self, records: &[RunRecord], warnings: &mut Vec<String>) -> Result<(), ReadError> {
         let is_varied = |key: &&str| {
             self.experiment.design.levels(key).is_some() && {
                 records.iter().any(|record| record.levels.get(*key) != records[0].levels.get(*key))
             }
         };
         if MODE_KEYS.iter().any(is_varied) {
-            return;
+            return Ok(());
         }
         for engine in [Engine::Sim, Engine::Run] {
             let own = records.iter().filter(|record| record.engine == engine && record.succeeded());
-            let modes: BTreeSet<String> = own.filter_map(|record| self.stored_mode(record)).collect();
+            let mut modes = BTreeSet::new();
+            for record in own {
+                modes.extend(self.stored_mode(record)?);
+            }
             if modes.len() > 1 {
                 warnings.push(format!(
                     "warning: some runs used {}, which can put a step into CPU time and memory; \
@@ -92,23 +97,43 @@ impl Loaded {
                 ));
             }
         }
+        Ok(())
     }
 
     /// Runs that chose their own mode have it in their options, or the size that it follows from.
-    fn stored_mode(&self, record: &RunRecord) -> Option<String> {
+    fn stored_mode(&self, record: &RunRecord) -> Result<Option<String>, ReadError> {
         if record.mode.is_some() || release::has_earlier_model(&record.version) {
-            return record.mode.clone();
+            return Ok(record.mode.clone());
         }
-        let options = read_json(&self.store.run(&record.id).join("options.json"));
+        let options = StoredOptions::read(&self.store.run(&record.id))?;
         if record.engine == Engine::Run {
-            return Some(Mode::Jit(if options["jit"].as_bool()? { Jit::On } else { Jit::Off }).to_string());
+            let is_on = options.jit.as_bool();
+            return Ok(is_on.map(|is_on| Mode::Jit(if is_on { Jit::On } else { Jit::Off }).to_string()));
         }
-        if let Some(mode) = options["lua_states"].as_str() {
-            return Some(format!("--lua-states={mode}"));
+        if let Some(mode) = options.lua_states {
+            return Ok(Some(format!("--lua-states={mode}")));
         }
-        let instances = u32::try_from(options["instances"].as_u64()?).ok()?;
-        let (sandbox, has_limit) = (options["sandbox"] == true, !options["max_memory_bytes"].is_null());
-        Some(Mode::LuaStates(LuaStates::automatic(instances, sandbox, has_limit)).to_string())
+        let automatic =
+            |size| LuaStates::automatic(size, options.sandbox, options.max_memory_bytes.is_some());
+        Ok(options.instances.map(|size| Mode::LuaStates(automatic(size)).to_string()))
+    }
+}
+
+/// What experiments need from a run's options.json, whose fields depend on the engine and the release.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct StoredOptions {
+    pub max_memory_bytes: Option<u64>,
+    instances: Option<u32>,
+    sandbox: bool,
+    /// A Boolean only on real sockets.
+    jit: serde_json::Value,
+    lua_states: Option<String>,
+}
+
+impl StoredOptions {
+    pub fn read(results: &Path) -> Result<StoredOptions, ReadError> {
+        results::read(&results.join("options.json"))
     }
 }
 

@@ -13,7 +13,7 @@ use splay_chart::spreadsheet_text;
 use splay_common::failure::Failure;
 use splay_report::Engine;
 use splay_reporters::counted::{Reported, names};
-use splay_reporters::results::read_json;
+use splay_reporters::summary::Summary;
 use splay_reporters::{counters, traffic};
 
 use crate::faults::{self, FaultTime};
@@ -48,12 +48,11 @@ pub fn required_width(columns: &str) -> usize {
 }
 
 /// Writes the table of the instances. A cell is empty if the engine does not know its value.
-fn write_instances(results: &Path, columns: &str) -> Result<(), Failure> {
-    let summary = read_json(&results.join("summary.json"));
-    let Some(instances) = summary["per_instance"].as_array() else { return Ok(()) };
+fn write_instances(results: &Path, columns: &str, summary: &Summary) -> Result<(), Failure> {
     let mut table = csv::Writer::from_writer(Vec::new());
     table.write_record(columns.split(',')).expect("writing into memory does not fail");
-    for instance in instances {
+    for row in &summary.per_instance {
+        let instance = serde_json::to_value(row).expect("plain data always has a JSON form");
         let value = |column: &str| {
             let value = instance.get(column).or(instance["usage"].get(column));
             match value {
@@ -70,8 +69,10 @@ fn write_instances(results: &Path, columns: &str) -> Result<(), Failure> {
 }
 
 /// Compresses the tables of a run that has just ended.
-pub fn keep_parts(results: &Path, run: &str) -> Result<(), Failure> {
-    write_instances(results, TABLES[2].1)?;
+pub fn keep_parts(results: &Path, run: &str, summary: Option<&Summary>) -> Result<(), Failure> {
+    if let Some(summary) = summary {
+        write_instances(results, TABLES[2].1, summary)?;
+    }
     faults::write(results)?;
     for (name, _) in TABLES {
         let path = results.join(name);
@@ -165,20 +166,19 @@ pub fn instances(results: &Path) -> Vec<Instance> {
 }
 
 /// The counts that a run's summary lists. Releases up to 0.6.0 list none, but their files show what they counted.
-pub fn counted(folder: &Path) -> BTreeSet<String> {
-    let summary = read_json(&folder.join("summary.json"));
-    if let Ok(listed) = serde_json::from_value(summary["counted"].clone()) {
-        return listed;
+pub fn counted(folder: &Path, summary: Option<&Summary>) -> BTreeSet<String> {
+    if let Some(listed) = summary.and_then(|summary| summary.counted.as_ref()) {
+        return listed.iter().cloned().collect();
     }
-    let engine = match (folder.join("simulation.json").exists(), summary["machines"].is_null()) {
+    let is_local = summary.is_none_or(|summary| summary.machines.is_none());
+    let kinds = summary.is_some_and(|summary| summary.messages.is_some());
+    let engine = match (folder.join("simulation.json").exists(), is_local) {
         (true, _) => Engine::Simulator,
         (false, true) => Engine::Local,
         (false, false) => Engine::Testbed,
     };
     let drops = folder.join(format!("{}.gz", traffic::DROPS_NAME)).exists();
-    names(engine, Reported { kinds: summary["messages"].is_object(), drops, wire_bytes: false })
-        .into_iter()
-        .collect()
+    names(engine, Reported { kinds, drops, wire_bytes: false }).into_iter().collect()
 }
 
 /// The faults of a run. Releases up to 0.6.0 kept none.
@@ -214,7 +214,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let rows = |samples: &str| {
             fs::write(folder.path().join("samples.csv"), samples).unwrap();
-            keep_parts(folder.path(), "r").unwrap();
+            keep_parts(folder.path(), "r", None).unwrap();
             let rows = read_part(folder.path(), "samples.csv").into_records().map(|row| row.unwrap().len());
             rows.collect::<Vec<_>>()
         };

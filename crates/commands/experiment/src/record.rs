@@ -13,11 +13,11 @@ use splay_common::opened_files::{self, fingerprint};
 use splay_common::program_files::{folder_of, read_file};
 use splay_common::shipped;
 use splay_engines::report::loaded_program::{self, program_hash, sha256};
+use splay_engines::sim::{SIMULATION, SimulationFile};
 pub use splay_machines::ERRORS;
-use splay_report::checks::{CheckState, Checks};
-use splay_reporters::results::read_json;
+use splay_reporters::results::read_after_exit;
 use splay_reporters::run_state::first_line;
-use splay_reporters::summary::first_error;
+use splay_reporters::summary::{SUMMARY, Summary};
 
 use crate::blame::Trouble;
 use crate::engine::Engine;
@@ -82,14 +82,18 @@ pub fn store_run(
 ) -> Result<RunRecord, Failure> {
     let Finished { folder, exit, time, host, earlier, trouble, is_spoiled } = *finished;
     let results = results_in(folder);
-    let summary = read_json(&results.join("summary.json"));
-    let texts = |key: &str| serde_json::from_value::<Vec<String>>(summary[key].clone()).unwrap_or_default();
-    let flaw = texts("flaws").into_iter().next();
-    let checks: Option<Checks> = serde_json::from_value(summary["checks"].clone()).ok();
-    let violated = checks.as_ref().and_then(|checks| checks.in_state(CheckState::Violated).next());
+    let summary = Summary::read_after_exit(&results, exit)?;
+    if summary.is_none() {
+        // The run may have been killed while writing it.
+        let _ = fs::remove_file(results.join(SUMMARY));
+    }
+    let summary = summary.as_ref();
+    let flaw = summary.and_then(|summary| summary.flaws().first().cloned());
+    let violated = summary.and_then(|summary| summary.violations().next());
     let violation = violated.map(|check| format!("{}: {}", check.name, first_line(&check.outcome())));
     let message = || {
-        first_error(&results).or(violation.clone()).or(flaw.clone()).unwrap_or_else(|| first_message(folder))
+        let error = summary.and_then(Summary::first_error).map(str::to_owned);
+        error.or(violation.clone()).or(flaw.clone()).unwrap_or_else(|| first_message(folder))
     };
     let signal = exit.signal().unwrap_or_default();
     let (status, reason) = match exit.code().map(|code| code as u8) {
@@ -106,13 +110,18 @@ pub fn store_run(
     let mut record = RunRecord {
         read_files: ReadFiles::collect(folder, &run.app, &loaded.store.working_folder),
         variables: inputs.variables,
-        hosts: if run.engine == Engine::Testbed { texts("machines") } else { vec![host.to_owned()] },
-        warnings: texts("warnings").into_iter().map(shipped::without_folder).collect(),
-        checks: checks.filter(|_| !is_spoiled),
         is_spoiled,
         real_seconds: time.as_secs_f64(),
         ..new_record(loaded, run, status, reason)
     };
+    if run.engine != Engine::Testbed {
+        record.hosts.push(host.to_owned());
+    }
+    if let Some(summary) = summary {
+        record.hosts.extend(summary.machines.iter().flatten().cloned());
+        record.warnings = summary.warnings.iter().cloned().map(shipped::without_folder).collect();
+        record.checks = summary.checks.clone().filter(|_| !is_spoiled);
+    }
     for text in BTreeSet::from_iter(earlier.iter().map(|trouble| &trouble.text)) {
         record.troubles.push(format!("repeated because {text}"));
     }
@@ -129,12 +138,15 @@ pub fn store_run(
         ));
     }
     add_program(loaded, run, &results, &mut record)?;
-    parts::keep_parts(&results, &record.id)?;
-    let simulation = read_json(&results.join("simulation.json"));
-    record.recording = simulation["recording"].as_str().map(str::to_owned);
-    record.results = simulation["results"].as_str().map(str::to_owned);
-    record.figures = metrics::of_run(&results);
-    record.counted = parts::counted(&results);
+    parts::keep_parts(&results, &record.id, summary)?;
+    if run.engine == Engine::Sim
+        && let Some(simulation) = read_after_exit::<SimulationFile>(&results.join(SIMULATION), exit)?
+    {
+        record.recording = Some(simulation.recording);
+        record.results = Some(simulation.results);
+    }
+    record.figures = metrics::of_run(&results, summary);
+    record.counted = parts::counted(&results, summary);
     if status == 0 {
         for name in ONLY_OF_FAILED_RUNS.into_iter().chain([loaded_program::FOLDER, ERRORS, OPENED_FILES]) {
             let _ = fs::remove_file(results.join(name)).or_else(|_| fs::remove_dir_all(results.join(name)));

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use splay_common::failure::Failure;
+use splay_reporters::summary::Summary;
 
 use crate::metrics;
 use crate::plan::{Candidate, PlannedRun};
@@ -183,8 +184,9 @@ impl Store {
         let path = folder.join("run.json");
         if record.definitions < DEFINITIONS {
             record.definitions = DEFINITIONS;
-            record.figures = metrics::of_run(&folder);
-            record.counted = crate::parts::counted(&folder);
+            let summary = Summary::read_if_present(&folder).ok()?;
+            record.figures = metrics::of_run(&folder, summary.as_ref());
+            record.counted = crate::parts::counted(&folder, summary.as_ref());
             // Without a place for them, they are computed each time.
             let _ = serde_json::to_vec_pretty(&record).map(|text| self.write(&path, &text));
         }

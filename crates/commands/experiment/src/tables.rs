@@ -80,7 +80,7 @@ mod tests {
         for (id, ending) in runs {
             fs::create_dir_all(store.run(id)).unwrap();
             fs::write(store.run(id).join("samples.csv"), format!("header\n0.5,1,hops,2,{ending}\n")).unwrap();
-            parts::keep_parts(&store.run(id), id).unwrap();
+            parts::keep_parts(&store.run(id), id, None).unwrap();
         }
         let records = runs.map(|(id, _)| RunRecord { id: id.to_owned(), ..RunRecord::default() });
         let table = |count: usize| {

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::Deserialize;
-use serde_json::Value;
 use splay_model::churn::{ChurnTrace, NodeSession};
 use splay_model::message_kind::{ALL_TRAFFIC, WIRE};
 use splay_reporters::counted::WIRE_BYTES;
-use splay_reporters::results::read_json;
+use splay_reporters::summary::Summary;
 use splay_reporters::traffic::{NAME, WIRE_NAME};
 
 use crate::{drops, parts};
@@ -87,48 +86,44 @@ pub fn by_second(folder: &Path, name: &str, duration: f64) -> Vec<f64> {
 }
 
 /// The metrics without their prefix. `messages` is the sum of that counter.
-pub fn metrics(folder: &Path, messages: Option<f64>) -> Vec<(String, f64)> {
-    let summary = read_json(&folder.join("summary.json"));
-    let mut metrics =
-        Vec::from_iter(summary["duration_seconds"].as_f64().map(|seconds| ("duration".to_owned(), seconds)));
-    let mut add = |prefix: &str, live: Option<f64>, usage: &Value, mut sums: BTreeMap<String, f64>| {
-        let Some(live) = live else { return };
+pub fn metrics(folder: &Path, summary: &Summary, messages: Option<f64>) -> Vec<(String, f64)> {
+    let mut metrics = vec![("duration".to_owned(), summary.duration_seconds)];
+    let mut add = |prefix: &str, live: f64, bytes: u64, calls: u64, mut sums: BTreeMap<String, f64>| {
         metrics.push((format!("{prefix}live"), live));
-        for (name, field) in [("bytes", "sent_bytes"), ("calls", "calls_made")] {
-            sums.extend(usage[field].as_f64().map(|sum| (name.to_owned(), sum)));
+        sums.insert("bytes".to_owned(), bytes as f64);
+        sums.insert("calls".to_owned(), calls as f64);
+        if live > 0.0 {
+            metrics.extend(sums.iter().map(|(name, sum)| (format!("{prefix}{name}"), sum / live)));
         }
-        metrics.extend(
-            sums.iter().filter(|_| live > 0.0).map(|(name, sum)| (format!("{prefix}{name}"), sum / live)),
-        );
     };
     let mut sums = BTreeMap::from_iter(messages.map(|sum| ("messages".to_owned(), sum)));
-    sums.extend(summary["usage"][WIRE_BYTES].as_f64().map(|sum| (WIRE_BYTES.to_owned(), sum)));
-    for (kind, counts) in summary["messages"].as_object().into_iter().flatten() {
-        for (name, field) in [("messages", "sent"), ("bytes", "bytes")] {
+    sums.extend(summary.usage.wire_bytes.map(|sum| (WIRE_BYTES.to_owned(), sum as f64)));
+    for (kind, counts) in summary.messages.iter().flatten() {
+        for (name, count) in [("messages", counts.sent), ("bytes", counts.bytes)] {
             for kind in counted_as(kind) {
-                *sums.entry(format!("{name}:{kind}")).or_default() +=
-                    counts[field].as_f64().unwrap_or_default();
+                *sums.entry(format!("{name}:{kind}")).or_default() += count as f64;
             }
         }
     }
-    for (group, totals) in summary["groups"].as_object().into_iter().flatten() {
+    for (group, totals) in &summary.groups {
         let mut own: BTreeMap<_, _> =
             sums.keys().filter(|_| is_counted(folder)).map(|name| (name.clone(), 0.0)).collect();
         for (name, value) in rows(folder).filter(|row| row.group == *group).flat_map(|row| row.values()) {
             *own.entry(name).or_default() += value;
         }
-        add(&format!("{group}/"), totals["mean_live"].as_f64(), totals, own);
+        add(&format!("{group}/"), totals.mean_live, totals.sent_bytes, totals.calls_made, own);
     }
-    sums.extend(drops::sums(folder));
-    let live = summary["mean_live"].as_f64().or_else(|| mean_of_trace(folder, &summary));
-    add("", live.or(summary["instances"].as_f64()), &summary["usage"], sums);
+    sums.extend(drops::sums(folder, summary));
+    let live = summary.mean_live.or_else(|| mean_of_trace(folder, summary));
+    let usage = summary.usage.fields;
+    add("", live.unwrap_or(summary.instances.into()), usage.sent_bytes, usage.calls_made, sums);
     metrics
 }
 
 /// The mean number of live nodes in a run with churn of a release up to 0.3.0.
-fn mean_of_trace(folder: &Path, summary: &Value) -> Option<f64> {
+fn mean_of_trace(folder: &Path, summary: &Summary) -> Option<f64> {
     let trace = ChurnTrace::parse(&std::fs::read_to_string(folder.join("churn.trace")).ok()?).ok()?;
-    let end = summary["duration_seconds"].as_f64().filter(|end| *end > 0.0)?;
+    let end = Some(summary.duration_seconds).filter(|end| *end > 0.0)?;
     let length = |session: &NodeSession| {
         session.end.map_or(end, |(at, _)| at.as_secs_f64().min(end)) - session.start.as_secs_f64().min(end)
     };

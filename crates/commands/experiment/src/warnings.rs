@@ -14,7 +14,8 @@ use splay_engines::sim::args::DEFAULT_TIME_LIMIT;
 use splay_model::message_kind;
 use splay_model::quantity::counted;
 use splay_model::seed::Seeding;
-use splay_reporters::results::read_json;
+use splay_reporters::results::ReadError;
+use splay_reporters::summary::Summary;
 
 use crate::engine::Engine;
 use crate::loaded::Loaded;
@@ -61,7 +62,7 @@ pub fn of_runs(records: &[RunRecord]) -> Vec<String> {
 
 impl Loaded {
     /// Everything that a reader of these runs' results should know, apart from [`of_runs`].
-    pub fn warnings(&self, records: &[RunRecord]) -> Vec<String> {
+    pub fn warnings(&self, records: &[RunRecord]) -> Result<Vec<String>, ReadError> {
         let mut all = self.store.build.warnings(records);
         if records.len() < self.planned.len() {
             all.push(format!(
@@ -81,18 +82,18 @@ impl Loaded {
             }
         }
         self.note_machines(records, &mut all);
-        self.warn_of_processors(records, &mut all);
-        self.warn_of_modes(records, &mut all);
+        self.warn_of_processors(records, &mut all)?;
+        self.warn_of_modes(records, &mut all)?;
         warn_of_variables(records, &mut all);
         warn_of_default_limit(records, &mut all);
         all.extend(crate::counted::warnings(&self.experiment, records));
-        self.warn_of_lost_kinds(records, &mut all);
-        self.warn_of_other_machines(records, &mut all);
+        self.warn_of_lost_kinds(records, &mut all)?;
+        self.warn_of_other_machines(records, &mut all)?;
         warn_of_late_warm_ups(records, &mut all);
         self.warn_of_divided_seconds(records, &mut all);
         warn_of_equal_samples(records, &mut all);
         warn_of_idle_factors(records, &mut all);
-        all
+        Ok(all)
     }
 
     /// Names the files that were edited after the sweep had first read them.
@@ -164,18 +165,24 @@ impl Loaded {
     }
 
     /// Warns of jobs of one size that ran on different numbers of machines, as after a sweep has resumed elsewhere.
-    fn warn_of_other_machines(&self, records: &[RunRecord], warnings: &mut Vec<String>) {
+    fn warn_of_other_machines(
+        &self,
+        records: &[RunRecord],
+        warnings: &mut Vec<String>,
+    ) -> Result<(), ReadError> {
         let mut by_size = BTreeMap::new();
         for record in records.iter().filter(|record| record.engine == Engine::Testbed && record.succeeded()) {
-            let summary = read_json(&self.store.run(&record.id).join("summary.json"));
-            let Some(machines) = summary["machines"].as_array().map(Vec::len) else { continue };
-            let other = *by_size.entry(summary["instances"].as_u64()).or_insert(machines);
+            let summary = Summary::read(&self.store.run(&record.id))?;
+            let Some(machines) = summary.machines.map(|machines| machines.len()) else { continue };
+            let other = *by_size.entry(summary.instances).or_insert(machines);
             if other != machines {
-                return warnings.push(format!(
+                warnings.push(format!(
                     "warning: runs of the same size used {other} and {machines} machines; each run's summary.json lists them"
                 ));
+                break;
             }
         }
+        Ok(())
     }
 
     /// Warns of plots over time whose intervals would divide the seconds by which their values are counted.
@@ -201,12 +208,12 @@ impl Loaded {
     }
 
     /// Warns of kinds that never reach a handler, in the runs of the first seed. The user sees no output of a run.
-    fn warn_of_lost_kinds(&self, records: &[RunRecord], warnings: &mut Vec<String>) {
+    fn warn_of_lost_kinds(&self, records: &[RunRecord], warnings: &mut Vec<String>) -> Result<(), ReadError> {
         let mut known = BTreeSet::new();
         for record in records.iter().filter(|record| record.seed == records[0].seed) {
-            let summary = read_json(&self.store.run(&record.id).join("summary.json"));
-            for (kind, counts) in summary["messages"].as_object().into_iter().flatten() {
-                let is_lost = counts["received"] == 0 && counts["dropped"] != 0;
+            let Some(summary) = Summary::read_if_present(&self.store.run(&record.id))? else { continue };
+            for (kind, counts) in summary.messages.iter().flatten() {
+                let is_lost = counts.received == 0 && counts.dropped != 0;
                 if is_lost && message_kind::is_valid(kind.as_bytes()) && known.insert(kind.clone()) {
                     let command = shell_line(&record.command);
                     warnings.push(format!(
@@ -215,6 +222,7 @@ impl Loaded {
                 }
             }
         }
+        Ok(())
     }
 }
 

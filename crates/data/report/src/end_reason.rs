@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use serde::ser::SerializeMap;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Written", into = "Written")]
 pub enum EndReason {
     /// No thread, timer or event was left.
     Finished,
@@ -65,16 +65,40 @@ impl fmt::Display for EndReason {
 }
 
 /// The `ending` of events.jsonl and summary.json, such as `{"reason":"exit","status":3}`.
-impl Serialize for EndReason {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut fields = serializer.serialize_map(None)?;
-        fields.serialize_entry("reason", self.name())?;
-        match self {
-            EndReason::Exit(status) => fields.serialize_entry("status", status)?,
-            EndReason::Error(message) => fields.serialize_entry("message", message)?,
-            EndReason::Finished | EndReason::Memory | EndReason::Stopped | EndReason::Lost => {}
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "reason", rename_all = "snake_case")]
+enum Written {
+    Finished,
+    Exit { status: i32 },
+    Error { message: String },
+    Stopped,
+    Memory,
+    Lost,
+}
+
+impl From<EndReason> for Written {
+    fn from(reason: EndReason) -> Written {
+        match reason {
+            EndReason::Finished => Written::Finished,
+            EndReason::Exit(status) => Written::Exit { status },
+            EndReason::Error(message) => Written::Error { message },
+            EndReason::Stopped => Written::Stopped,
+            EndReason::Memory => Written::Memory,
+            EndReason::Lost => Written::Lost,
         }
-        fields.end()
+    }
+}
+
+impl From<Written> for EndReason {
+    fn from(written: Written) -> EndReason {
+        match written {
+            Written::Finished => EndReason::Finished,
+            Written::Exit { status } => EndReason::Exit(status),
+            Written::Error { message } => EndReason::Error(message),
+            Written::Stopped => EndReason::Stopped,
+            Written::Memory => EndReason::Memory,
+            Written::Lost => EndReason::Lost,
+        }
     }
 }
 
@@ -94,6 +118,7 @@ mod tests {
             (EndReason::Lost, r#"{"reason":"lost"}"#, true),
         ] {
             assert_eq!((serde_json::to_string(&reason).unwrap().as_str(), reason.failed()), (json, failed));
+            assert_eq!(serde_json::from_str::<EndReason>(json).unwrap(), reason);
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splay_model::churn::NodeAction;
 use splay_model::departure::Departure;
 use splay_model::faults::Fault;
@@ -133,7 +133,7 @@ pub enum EventKind {
 }
 
 /// Why all instances are being stopped.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StopCause {
     /// The time limit of `--for`.
@@ -230,6 +230,11 @@ pub fn seconds<S: Serializer>(duration: &Duration, serializer: S) -> Result<S::O
     serializer.serialize_f64(rounded_seconds(*duration))
 }
 
+/// Reads what [`seconds`] has written.
+pub fn from_seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+    Duration::try_from_secs_f64(f64::deserialize(deserializer)?).map_err(serde::de::Error::custom)
+}
+
 /// Seconds rounded to microseconds, so that JSON has no rounding noise.
 pub fn rounded_seconds(duration: Duration) -> f64 {
     duration.as_micros() as f64 / 1e6
@@ -251,15 +256,15 @@ fn lossy_text<S: Serializer>(line: &[u8], serializer: S) -> Result<S::Ok, S::Err
 }
 
 /// [`ResourceUsage`] with the field names of the results.
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct UsageFields {
-    cpu_seconds: f64,
-    memory_bytes: u64,
-    sent_bytes: u64,
-    received_bytes: u64,
-    calls_made: u64,
-    calls_served: u64,
-    thread_errors: u64,
+    pub cpu_seconds: f64,
+    pub memory_bytes: u64,
+    pub sent_bytes: u64,
+    pub received_bytes: u64,
+    pub calls_made: u64,
+    pub calls_served: u64,
+    pub thread_errors: u64,
 }
 
 impl From<&ResourceUsage> for UsageFields {

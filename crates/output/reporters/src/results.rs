@@ -3,9 +3,12 @@
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 
 use jiff::Timestamp;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
+use splay_report::status::{STATUS_INSTANCE_FAILED, STATUS_UNDECIDED};
 
 /// A file of the results cannot be written.
 #[derive(Debug, thiserror::Error)]
@@ -13,6 +16,25 @@ use serde::Serialize;
 pub struct WriteError {
     pub path: PathBuf,
     pub source: io::Error,
+}
+
+/// A file of the results is missing or damaged.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot read `{path}`: {source}")]
+pub struct ReadError {
+    pub path: PathBuf,
+    pub source: io::Error,
+}
+
+impl ReadError {
+    pub fn damaged(path: &Path, problem: impl std::fmt::Display) -> ReadError {
+        let source = io::Error::new(io::ErrorKind::InvalidData, format!("the file is damaged ({problem})"));
+        ReadError { path: path.to_owned(), source }
+    }
+
+    pub fn is_missing(&self) -> bool {
+        self.source.kind() == io::ErrorKind::NotFound
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -108,9 +130,28 @@ impl Results {
     }
 }
 
-/// Reads a JSON file that another process has written. A missing or broken file is `null`.
-pub fn read_json(path: &Path) -> serde_json::Value {
-    serde_json::from_slice(&fs::read(path).unwrap_or_default()).unwrap_or_default()
+/// Reads a JSON file that SPLAY has written.
+pub fn read<T: DeserializeOwned>(path: &Path) -> Result<T, ReadError> {
+    let text = fs::read(path).map_err(|source| ReadError { path: path.to_owned(), source })?;
+    serde_json::from_slice(&text).map_err(|problem| ReadError::damaged(path, problem))
+}
+
+/// The same for a file that not every run has. A damaged one is still an error.
+pub fn read_if_present<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, ReadError> {
+    match read(path) {
+        Err(error) if error.is_missing() => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// Reads a file that a run writes when it ends, given the exit of the run's process. A run that succeeded must have the file.
+/// Any other may have given up before writing it, and one that was killed or ran out of space may have left half of it.
+pub fn read_after_exit<T: DeserializeOwned>(path: &Path, exit: ExitStatus) -> Result<Option<T>, ReadError> {
+    match exit.code().map(|code| code as u8) {
+        Some(0) => read(path).map(Some),
+        Some(STATUS_INSTANCE_FAILED | STATUS_UNDECIDED) => read_if_present(path),
+        _ => Ok(read(path).ok()),
+    }
 }
 
 #[cfg(test)]
@@ -128,6 +169,20 @@ mod tests {
         assert_eq!(latest, Path::new("20231114T221320Z-bbbb"));
         second.write("x", b"1").unwrap();
         assert_eq!(fs::read(root.path().join("app/latest/x")).unwrap(), b"1");
+    }
+
+    #[test]
+    fn only_a_run_that_broke_off_may_lack_a_file_or_half_of_it() {
+        use std::os::unix::process::ExitStatusExt;
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("list.json");
+        // Success, a violation, a full disk and SIGKILL.
+        let exits = [0, 1 << 8, 6 << 8, 9].map(ExitStatus::from_raw);
+        let errors = || exits.map(|exit| read_after_exit::<Vec<u8>>(&path, exit).is_err());
+        assert_eq!(errors(), [true, false, false, false]);
+        fs::write(&path, "[1,").unwrap();
+        assert_eq!(errors(), [true, true, false, false]);
+        assert!(read::<Vec<u8>>(&path).unwrap_err().to_string().contains("list.json"));
     }
 
     #[test]

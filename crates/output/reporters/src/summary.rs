@@ -1,27 +1,23 @@
 //! Writes the summary of a run: a few lines for the terminal, summary.txt with a row per instance, and
 //! summary.json with all metrics.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod json;
+
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::Path;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serde::Serialize;
-use splay_model::churn::stats::Distribution;
 use splay_model::departure::{Cause, Departure, Severity};
-use splay_model::layer::LayerSettings;
 use splay_model::quantity::{counted, size_text};
-use splay_report::EndReason;
-use splay_report::RunDescription;
-use splay_report::checks::{CheckKind, CheckState, Checks};
-use splay_report::event::{Event, StopCause, UsageFields, rounded_seconds};
-use splay_report::{InstanceNumber, MessageCounts, ResourceUsage};
+use splay_report::checks::{CheckKind, CheckState};
+use splay_report::event::{Event, rounded_seconds};
+use splay_report::{EndReason, InstanceNumber, RunDescription};
 
-use crate::counted::Reported;
-use crate::machines::{MachineClock, Outage};
+pub use self::json::{GroupTotals, InstanceRow, SUMMARY, Summary, Usage};
 use crate::reporter::{Reporter, ReporterError};
-use crate::results::{Results, read_json};
+use crate::results::Results;
 use crate::run_state::{InstanceState, RunState, first_line};
 use crate::warnings::{self, Departures};
 
@@ -73,7 +69,7 @@ impl Reporter for SummaryFiles {
     }
 
     fn finish(&mut self, run_state: &RunState) -> Result<(), ReporterError> {
-        self.results.write_json("summary.json", &summary(run_state, &self.run, self.started))?;
+        self.results.write_json(SUMMARY, &summary(run_state, &self.run, self.started))?;
         let text = table(run_state, &self.run, self.started);
         Ok(self.results.write("summary.txt", text.as_bytes())?)
     }
@@ -328,162 +324,57 @@ fn table(run_state: &RunState, run: &RunDescription, started: Timestamp) -> Stri
     text + &errors
 }
 
-/// The content of summary.json.
-#[derive(Debug, Serialize)]
-struct Summary<'a> {
-    app: &'a Path,
-    started_at: String,
-    duration_seconds: f64,
-    status: u8,
-    stopped_by: Option<StopCause>,
-    checks: Checks,
-    warnings: Vec<String>,
-    departures: Vec<Departure>,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    layers: &'a [LayerSettings],
-    #[serde(skip_serializing_if = "Option::is_none")]
-    flaws: Option<Vec<String>>,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    mishaps: &'a [String],
-    #[serde(skip_serializing_if = "Option::is_none")]
-    clocks: Option<&'a [MachineClock]>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    outages: Option<&'a [Outage]>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    machines: Option<&'a BTreeSet<String>>,
-    instances: u32,
-    mean_live: f64,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    groups: BTreeMap<&'a str, GroupTotals>,
-    ended_well: u32,
-    failed: u32,
-    never_started: u32,
-    lines: u64,
-    /// See [`crate::counted::names`].
-    counted: Vec<String>,
-    usage: Usage,
-    /// By kind.
-    messages: &'a BTreeMap<String, MessageCounts>,
-    /// Delays of churn events.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    churn_late_seconds: Option<Distribution>,
-    per_instance: Vec<Row<'a>>,
-}
-
-#[derive(Debug, Serialize)]
-struct Usage {
-    #[serde(flatten)]
-    fields: UsageFields,
-    /// `None`: some machine doesn't count them.
-    sent_messages: Option<u64>,
-    wire_bytes: Option<u64>,
-}
-
-impl Usage {
-    fn of(usage: &ResourceUsage, reported: Reported) -> Usage {
-        let [sent_messages, wire_bytes] =
-            [usage.sent_messages, usage.wire_bytes].map(|count| reported.wire_bytes.then_some(count));
-        Usage { fields: usage.into(), sent_messages, wire_bytes }
-    }
-}
-
-/// Sums over the members of a group.
-#[derive(Debug, Default, Serialize)]
-pub struct GroupTotals {
-    instances: u32,
-    mean_live: f64,
-    sent_bytes: u64,
-    calls_made: u64,
-}
-
-impl GroupTotals {
-    pub fn add(&mut self, live_share: f64, sent_bytes: u64, calls_made: u64) {
-        self.instances += 1;
-        self.mean_live += live_share;
-        self.sent_bytes += sent_bytes;
-        self.calls_made += calls_made;
-    }
-}
-
-#[derive(Debug, Serialize)]
-struct Row<'a> {
-    instance: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    group: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    site: Option<&'a str>,
-    /// `null`: the instance never started.
-    ending: Option<&'a EndReason>,
-    started_at: Option<f64>,
-    ended_at: Option<f64>,
-    starts: u32,
-    /// The fraction of the run in which it was live.
-    live: f64,
-    lines: u64,
-    usage: Usage,
-    threads_died: u64,
-    first_thread_error: Option<&'a str>,
-}
-
-fn summary<'a>(run_state: &'a RunState, run: &'a RunDescription, started: Timestamp) -> Summary<'a> {
-    let row = |(instance, entry): (u32, &'a InstanceState)| Row {
+fn summary(run_state: &RunState, run: &RunDescription, started: Timestamp) -> Summary {
+    let row = |(instance, entry): (u32, &InstanceState)| InstanceRow {
         instance,
-        group: run.group_of(instance),
-        site: run.site_of(instance),
-        ending: entry.ended.as_deref().map(|(_, ending)| ending),
+        group: run.group_of(instance).map(str::to_owned),
+        site: run.site_of(instance).map(str::to_owned),
+        ending: entry.ended.as_deref().map(|(_, ending)| ending.clone()),
         started_at: entry.started.map(rounded_seconds),
         ended_at: entry.ended.as_deref().map(|(at, _)| rounded_seconds(*at)),
         starts: entry.starts,
-        live: run_state.live_share(instance),
+        live: Some(run_state.live_share(instance)),
         lines: entry.lines,
         usage: Usage::of(&entry.usage(), run_state.reported()),
         threads_died: entry.thread_errors,
-        first_thread_error: entry.first_thread_error.as_deref(),
+        first_thread_error: entry.first_thread_error.as_deref().map(str::to_owned),
     };
     let mut groups: BTreeMap<_, _> =
-        run.groups.sizes().map(|(group, _)| (group.name(), GroupTotals::default())).collect();
+        run.groups.sizes().map(|(group, _)| (group.name().to_owned(), GroupTotals::default())).collect();
     for (number, entry) in run_state.instances() {
         if let Some(totals) = run.group_of(number).and_then(|name| groups.get_mut(name)) {
             totals.add(run_state.live_share(number), entry.usage().sent_bytes, entry.usage().calls_made);
         }
     }
+    let job = run_state.job();
     let departures = all_departures(run_state);
-    let has_flaws_key = run_state.job().is_some() || departures.has_flaw();
+    let has_flaws_key = job.is_some() || departures.has_flaw();
     Summary {
-        app: &run.app,
+        app: run.app.clone(),
         started_at: started.to_string(),
         duration_seconds: rounded_seconds(run_state.latest()),
         status: run_state.status(),
         stopped_by: run_state.cause(),
-        checks: run_state.checks(),
+        checks: Some(run_state.checks()),
         warnings: departures.texts(Severity::Warning),
         departures: departures.all().to_vec(),
-        layers: run_state.layers(),
+        layers: run_state.layers().to_vec(),
         flaws: has_flaws_key.then(|| departures.texts(Severity::Flaw)),
-        mishaps: run_state.job().map_or(&[], |job| &job.mishaps),
-        clocks: run_state.job().and_then(|job| job.clocks.as_deref()),
-        outages: run_state.job().map(|job| &job.outages[..]),
-        machines: run_state.job().map(|job| &job.machines),
+        mishaps: job.map_or(Vec::new(), |job| job.mishaps.clone()),
+        clocks: job.and_then(|job| job.clocks.clone()),
+        outages: job.map(|job| job.outages.clone()),
+        machines: job.map(|job| job.machines.clone()),
         instances: run_state.total(),
-        mean_live: (1..=run_state.total()).map(|number| run_state.live_share(number)).sum(),
+        mean_live: Some((1..=run_state.total()).map(|number| run_state.live_share(number)).sum()),
         groups,
         ended_well: run_state.exited(),
         failed: run_state.failed(),
         never_started: run_state.never_started(),
         lines: run_state.lines(),
-        counted: crate::counted::names(run.engine, run_state.reported()),
+        counted: Some(crate::counted::names(run.engine, run_state.reported())),
         usage: Usage::of(&run_state.usage(), run_state.reported()),
-        messages: &run_state.kinds().counts,
+        messages: Some(run_state.kinds().counts.clone()),
         churn_late_seconds: run_state.lateness(),
         per_instance: listed(run_state).map(row).collect(),
     }
-}
-
-/// Reads the error of the first instance that has one from the summary.json of another process.
-pub fn first_error(results: &Path) -> Option<String> {
-    let summary = read_json(&results.join("summary.json"));
-    summary["per_instance"].as_array()?.iter().find_map(|row| {
-        let error = row["first_thread_error"].as_str().or(row["ending"]["message"].as_str())?;
-        Some(first_line(error).to_owned())
-    })
 }

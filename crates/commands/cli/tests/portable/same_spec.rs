@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 use splay_model::seed::SplitMix64;
-use splay_reporters::results::read_json;
+use splay_reporters::results::read;
 
 use super::{says, shell, splay};
 use crate::support::{Outcome, Workspace};
@@ -53,7 +53,7 @@ fn flags_experiments_and_stored_specs_give_the_same_recording() {
         workspace.write("twins.faults", "at 0s twin {2}");
         workspace.write("leave.churn", "at 0.5s leave 25%\nat 0.7s join 2");
         let hash_in = |folder: &str| {
-            read_json(&workspace.path().join(folder).join("simulation.json"))["recording"]
+            read::<Value>(&workspace.path().join(folder).join("simulation.json")).unwrap()["recording"]
                 .as_str()
                 .unwrap()
                 .to_owned()

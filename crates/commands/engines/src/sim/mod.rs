@@ -20,6 +20,7 @@ pub(crate) mod seeds;
 pub mod spec;
 pub mod task;
 
+pub use self::run_reporter::{SIMULATION, SimulationFile};
 use std::process::ExitCode;
 
 use splay_common::failure::Failure;
@@ -46,7 +47,7 @@ pub fn execute(mut args: SimArgs) -> Result<ExitCode, Failure> {
         return if task.is_prefix { prefix::serve(&task) } else { run::run(&task, None) };
     }
     args.world.engine.network.check_units()?;
-    saved_failure::choose_seeding(&mut args);
+    saved_failure::choose_seeding(&mut args)?;
     if let Some(list) = args.seeds.clone() {
         return seeds::run(&args, &list);
     }

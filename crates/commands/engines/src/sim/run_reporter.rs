@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use splay_common::failure::Failure;
 use splay_model::quantity::short_duration_text;
 use splay_model::scenario::ScenarioReport;
@@ -29,24 +29,26 @@ use crate::report::source_errors::ProgramSources;
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The content of simulation.json.
-#[derive(Debug, Serialize)]
-struct Figures {
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct SimulationFile {
     #[serde(flatten)]
     seed: Seed,
-    recording: String,
+    pub recording: String,
     /// Hash of the samples, and of what `math.random` gave.
-    results: String,
-    entries: u64,
-    virtual_seconds: f64,
+    pub results: String,
+    pub entries: u64,
+    pub virtual_seconds: f64,
     start_seconds: f64,
-    real_seconds: f64,
-    messages: u64,
+    pub real_seconds: f64,
+    pub messages: u64,
     message_bytes: u64,
     drops: u64,
     calls: u64,
     /// The last line that instance 1 printed.
-    last_line: String,
+    pub last_line: String,
 }
+
+pub const SIMULATION: &str = "simulation.json";
 
 /// Reports of the instances that have not been handled.
 pub type ReportQueue = Arc<Mutex<VecDeque<Report>>>;
@@ -247,7 +249,7 @@ impl RunReporter {
         self.sink.write_results()?;
         let Snapshot { sample, entries, hash, results_hash } = self.snapshot;
         let taken = self.begun.elapsed();
-        let figures = Figures {
+        let figures = SimulationFile {
             seed: self.spec.seed(),
             recording: format!("{hash:032x}"),
             results: format!("{results_hash:032x}"),
@@ -261,7 +263,7 @@ impl RunReporter {
             calls: sample.calls,
             last_line: String::from_utf8_lossy(&self.last_line).into_owned(),
         };
-        self.results.write_json("simulation.json", &figures)?;
+        self.results.write_json(SIMULATION, &figures)?;
         let sum = format!(
             "splay: {} of virtual time in {:.2} s, including {:.2} s for startup\n\
              splay: recording {hash:032x}, {entries} entries, {} messages, seed {}\n{}",

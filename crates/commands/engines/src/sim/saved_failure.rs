@@ -19,7 +19,7 @@ use splay_model::quantity::duration_text;
 use splay_model::seed::Seeding;
 use splay_report::NO_FAILURE;
 use splay_reporters::history_files::HISTORIES;
-use splay_reporters::results::{Results, read_json};
+use splay_reporters::results::{ReadError, Results, read_if_present};
 use splay_reporters::warnings::remark;
 use splay_runtime::registry::{earlier_libraries, sources};
 
@@ -58,15 +58,15 @@ pub fn record(
 }
 
 /// The report of the search that has saved this script for this seed.
-fn report_beside(script: &Path, seed: u64) -> Option<Value> {
-    let run = match script.file_name()?.to_str()? {
-        SCRIPT => "after",
-        ORIGINAL_SCRIPT => "before",
-        SCHEDULE => return Some(read_json(&script.with_file_name("explore.json"))).filter(Value::is_object),
-        _ => return None,
+fn report_beside(script: &Path, seed: u64) -> Result<Option<Value>, ReadError> {
+    let run = match script.file_name().and_then(|name| name.to_str()) {
+        Some(SCRIPT) => "after",
+        Some(ORIGINAL_SCRIPT) => "before",
+        Some(SCHEDULE) => return read_if_present(&script.with_file_name("explore.json")),
+        _ => return Ok(None),
     };
-    Some(read_json(&script.with_file_name("hunt.json")))
-        .filter(|report| report["violation"][run]["seed"] == seed)
+    let report: Option<Value> = read_if_present(&script.with_file_name("hunt.json"))?;
+    Ok(report.filter(|report| report["violation"][run]["seed"] == seed))
 }
 
 /// Reports name their release from 0.6.0 on. The two releases before it each added a field.
@@ -95,21 +95,24 @@ pub fn violation_beside(recording: &Path) -> Option<RecordedViolation> {
     if recording.file_name()? != RECORDING {
         return None;
     }
-    let reports = ["hunt.json", "explore.json"].map(|name| read_json(&recording.with_file_name(name)));
-    reports
-        .into_iter()
-        .find_map(|mut report| serde_json::from_value(report.get_mut("violation")?.take()).ok())
+    // This only adds a remark to a replay, which doesn't depend on the report.
+    ["hunt.json", "explore.json"].into_iter().find_map(|name| {
+        let mut report: Value = read_if_present(&recording.with_file_name(name)).ok()??;
+        serde_json::from_value(report.get_mut("violation")?.take()).ok()
+    })
 }
 
 /// Selects the first seeding for the command that a hunt up to release 0.3.0 has printed.
-pub(super) fn choose_seeding(args: &mut SimArgs) {
+pub(super) fn choose_seeding(args: &mut SimArgs) -> Result<(), ReadError> {
     let world = &mut args.world.common;
-    let report = world.faults.as_deref().and_then(|script| report_beside(script, world.seed().number));
+    let Some(script) = &world.faults else { return Ok(()) };
+    let report = report_beside(script, world.seed().number)?;
     let is_earlier = report.is_some_and(|report| report["violation"]["after"]["seeding"].is_null());
     if world.seeding.chosen.is_none() && args.seeds.is_none() && is_earlier {
         remark("a hunt in an earlier release found these faults, so they run with --seeding 1");
         world.seeding.chosen = Some(Seeding::V1);
     }
+    Ok(())
 }
 
 pub(super) struct SavedFailure {
@@ -123,10 +126,13 @@ pub(super) struct SavedFailure {
 impl SavedFailure {
     /// Prepares this process for a run that repeats a saved failure. Returns `None` for any other run.
     pub fn open(spec: &SimSpec, runs: &Path) -> Result<Option<SavedFailure>, Failure> {
-        let found = spec
-            .inputs()
-            .into_iter()
-            .find_map(|script| Some((script, report_beside(script, spec.seed().number)?)));
+        let mut found = None;
+        for script in spec.inputs() {
+            if let Some(report) = report_beside(script, spec.seed().number)? {
+                found = Some((script, report));
+                break;
+            }
+        }
         let Some((script, report)) = found else { return Ok(SavedFailure::without_faults(spec, runs)) };
         let version = release_of(&report);
         // The script works without its recording too.
@@ -189,9 +195,10 @@ impl SavedFailure {
                 && run["instances"] == spec.instances
                 && words.is_some_and(|words| words.contains(&limit))
         };
+        // The user hasn't named any of these folders, and another hunt may be writing its report right now.
         let folders = std::fs::read_dir(runs.join(&spec.name)).ok()?.flatten();
-        let reports =
-            folders.filter_map(|folder| report_beside(&folder.path().join(SCRIPT), spec.seed().number));
+        let reports = folders
+            .filter_map(|folder| report_beside(&folder.path().join(SCRIPT), spec.seed().number).ok()?);
         let report = reports.filter(is_same).find(|report| other_release(report).is_some())?;
         Some(SavedFailure {
             other_release: other_release(&report),

@@ -2,11 +2,10 @@
 
 use std::io::{self, Write};
 use std::path::Path;
-use std::process::ExitCode;
+use std::process::{ExitCode, ExitStatus};
 
 use indicatif::ProgressBar;
 use serde::Serialize;
-use serde_json::Value;
 use splay_common::failure::{
     Failure, STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status,
 };
@@ -14,15 +13,17 @@ use splay_common::interrupt::Interrupt;
 use splay_common::pool::{cores, execute_all};
 use splay_report::checks::{CheckState, Checks};
 use splay_reporters::progress;
-use splay_reporters::results::{Results, read_json};
+use splay_reporters::results::{ReadError, Results, read_after_exit};
+use splay_reporters::summary::Summary;
 use splay_runtime::program::Program;
 
 use super::args::{Seeds, SimArgs};
+use super::run_reporter::{SIMULATION, SimulationFile};
 use super::spec::SimSpec;
 use super::task::SimTask;
 
 /// The result of a seed in seeds.json.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct SeedResult {
     seed: u64,
     status: u8,
@@ -40,24 +41,24 @@ struct SeedResult {
 
 impl SeedResult {
     /// Reads the results of a seed's run.
-    fn read(seed: u64, status: u8, folder: &Path) -> SeedResult {
-        let simulation = read_json(&folder.join("simulation.json"));
-        let summary = read_json(&folder.join("summary.json"));
-        let count = |value: &Value| value.as_u64().unwrap_or_default();
-        SeedResult {
-            seed,
-            status,
-            recording: simulation["recording"].as_str().unwrap_or_default().to_owned(),
-            results: simulation["results"].as_str().unwrap_or_default().to_owned(),
-            entries: count(&simulation["entries"]),
-            virtual_seconds: simulation["virtual_seconds"].as_f64().unwrap_or_default(),
-            real_seconds: simulation["real_seconds"].as_f64().unwrap_or_default(),
-            messages: count(&simulation["messages"]),
-            failed: count(&summary["failed"]),
-            threads_died: count(&summary["usage"]["thread_errors"]),
-            last_line: simulation["last_line"].as_str().unwrap_or_default().to_owned(),
-            checks: serde_json::from_value(summary["checks"].clone()).unwrap_or_default(),
+    fn read(seed: u64, exit: ExitStatus, folder: &Path) -> Result<SeedResult, ReadError> {
+        let status = exit.code().map_or(STATUS_INTERRUPTED, |code| code as u8);
+        let mut row = SeedResult { seed, status, ..SeedResult::default() };
+        if let Some(simulation) = read_after_exit::<SimulationFile>(&folder.join(SIMULATION), exit)? {
+            row.recording = simulation.recording;
+            row.results = simulation.results;
+            row.entries = simulation.entries;
+            row.virtual_seconds = simulation.virtual_seconds;
+            row.real_seconds = simulation.real_seconds;
+            row.messages = simulation.messages;
+            row.last_line = simulation.last_line;
         }
+        if let Some(summary) = Summary::read_after_exit(folder, exit)? {
+            row.failed = summary.failed.into();
+            row.threads_died = summary.usage.fields.thread_errors;
+            row.checks = summary.checks.unwrap_or_default();
+        }
+        Ok(row)
     }
 }
 
@@ -130,11 +131,11 @@ fn run_all(
     });
     let exits = execute_all(commands, cores(), interrupt, bar.map(|bar| (bar, "seeds")))?;
     let name = args.world.common.app.file_stem().unwrap_or_default();
-    let rows = seeds.list().iter().zip(exits).map(|(&seed, exit)| {
-        let status = exit.code().map_or(STATUS_INTERRUPTED, |code| code as u8);
-        SeedResult::read(seed, status, &folder(seed).join(name).join("latest"))
-    });
-    Ok(rows.collect())
+    let mut rows = Vec::new();
+    for (&seed, exit) in seeds.list().iter().zip(exits) {
+        rows.push(SeedResult::read(seed, exit, &folder(seed).join(name).join("latest"))?);
+    }
+    Ok(rows)
 }
 
 fn table(rows: &[SeedResult]) -> String {

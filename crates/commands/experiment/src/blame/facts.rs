@@ -4,11 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitStatus;
 
-use serde::Deserialize;
 use splay_machines::ERRORS;
-use splay_report::checks::{Check, CheckState, Checks};
+use splay_report::EndReason;
+use splay_report::checks::Check;
 use splay_report::event::StopCause;
-use splay_reporters::results::read_json;
+use splay_reporters::results::ReadError;
+use splay_reporters::summary::{InstanceRow, Summary};
+
+use crate::modes::StoredOptions;
 
 /// The error that Lua raises when an allocation fails.
 const NO_MEMORY: &str = "not enough memory";
@@ -36,78 +39,55 @@ pub struct Facts {
     pub lost_on: BTreeSet<String>,
 }
 
-/// A part of summary.json.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Summary {
-    stopped_by: serde_json::Value,
-    checks: Checks,
-    flaws: Vec<String>,
-    mishaps: Vec<String>,
-    outages: Vec<Outage>,
-    machines: BTreeSet<String>,
-    per_instance: Vec<Row>,
-}
-
-#[derive(Deserialize)]
-struct Outage {
-    machine: String,
-}
-
-#[derive(Deserialize)]
-struct Row {
-    instance: u32,
-    ending: Option<Ending>,
-    first_thread_error: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Ending {
-    reason: String,
-}
-
-impl Row {
-    fn ended_by(&self, reason: &str) -> bool {
-        self.ending.as_ref().is_some_and(|ending| ending.reason == reason)
-    }
-}
-
 impl Facts {
     /// Reads the folder and the results of a run whose process has exited. The caller adds the loss of a machine.
-    pub fn read(folder: &Path, results: &Path, exit: ExitStatus, machine: String, is_job: bool) -> Facts {
-        let text = std::fs::read(results.join("summary.json")).unwrap_or_default();
-        let summary = serde_json::from_slice::<Summary>(&text).ok();
-        let (has_summary, summary) = (summary.is_some(), summary.unwrap_or_default());
-        let violations: Vec<Check> = summary.checks.in_state(CheckState::Violated).cloned().collect();
-        let is_refused =
-            |row: &Row| row.ended_by("memory") || row.first_thread_error.as_deref() == Some(NO_MEMORY);
-        let lacked_memory = summary.stopped_by == serde_json::json!(StopCause::OutOfMemory)
+    pub fn read(
+        folder: &Path,
+        results: &Path,
+        exit: ExitStatus,
+        machine: String,
+        is_job: bool,
+    ) -> Result<Facts, ReadError> {
+        let Some(summary) = Summary::read_after_exit(results, exit)? else {
+            return Ok(Facts {
+                exit,
+                machine,
+                is_job,
+                message: message_in(folder, false),
+                ..Facts::default()
+            });
+        };
+        let is_refused = |row: &InstanceRow| {
+            row.ending == Some(EndReason::Memory) || row.first_thread_error.as_deref() == Some(NO_MEMORY)
+        };
+        let lacked_memory = summary.stopped_by == Some(StopCause::OutOfMemory)
             || summary.per_instance.iter().any(is_refused)
-                && read_json(&results.join("options.json"))["max_memory_bytes"].is_null();
-        let mut mishaps = summary.mishaps;
+                && StoredOptions::read(results)?.max_memory_bytes.is_none();
+        let has_flaws = !summary.flaws().is_empty();
+        let mut mishaps = summary.mishaps.clone();
         // An outage between machines is among the mishaps already. Losing the controller only matters if it has left a flaw, for
         // example by delaying churn.
-        if let Some(Outage { machine }) = summary.outages.first().filter(|_| !summary.flaws.is_empty()) {
-            mishaps.push(format!("{machine} couldn't reach the controller"));
+        if has_flaws && let Some(outage) = summary.outages.iter().flatten().next() {
+            mishaps.push(format!("{} couldn't reach the controller", outage.machine));
         }
-        Facts {
+        Ok(Facts {
             exit,
             machine,
             loss: None,
             is_job,
-            message: summary.flaws.last().cloned().unwrap_or_else(|| message_in(folder, has_summary)),
-            has_summary,
-            has_flaws: !summary.flaws.is_empty(),
-            violations,
+            message: summary.flaws().last().cloned().unwrap_or_else(|| message_in(folder, true)),
+            has_summary: true,
+            has_flaws,
+            violations: summary.violations().cloned().collect(),
             lacked_memory,
             mishaps,
-            machines: summary.machines,
             lost_on: if is_job {
                 machines_with_lost_instances(results, &summary.per_instance)
             } else {
                 BTreeSet::new()
             },
-        }
+            machines: summary.machines.unwrap_or_default(),
+        })
     }
 
     pub fn has_succeeded(&self) -> bool {
@@ -125,14 +105,15 @@ fn message_in(folder: &Path, has_summary: bool) -> String {
 }
 
 /// An instance that blocks its worker ends with an error and takes its neighbours along, so their machine doesn't count.
-fn machines_with_lost_instances(results: &Path, rows: &[Row]) -> BTreeSet<String> {
+fn machines_with_lost_instances(results: &Path, rows: &[InstanceRow]) -> BTreeSet<String> {
     let places =
         csv::Reader::from_path(results.join("machines.csv")).into_iter().flat_map(csv::Reader::into_records);
     let place = |row: csv::StringRecord| Some((row.get(0)?.parse().ok()?, row.get(1)?.to_owned()));
     let places: BTreeMap<u32, String> = places.flatten().filter_map(place).collect();
-    let machines_with = |reason| -> BTreeSet<String> {
-        let rows = rows.iter().filter(|row| row.ended_by(reason));
+    let machines_with = |is_meant: fn(&EndReason) -> bool| -> BTreeSet<String> {
+        let rows = rows.iter().filter(|row| row.ending.as_ref().is_some_and(is_meant));
         rows.filter_map(|row| places.get(&row.instance).cloned()).collect()
     };
-    &machines_with("lost") - &machines_with("error")
+    let with_errors = machines_with(|ending| matches!(ending, EndReason::Error(_)));
+    &machines_with(|ending| *ending == EndReason::Lost) - &with_errors
 }

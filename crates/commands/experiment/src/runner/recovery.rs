@@ -73,7 +73,7 @@ impl Execution<'_> {
         let machine = in_flight.host.clone().unwrap_or_else(host::name);
         let results = results_in(&in_flight.folder);
         let mut facts =
-            Facts { loss, ..Facts::read(&in_flight.folder, &results, exit, machine.clone(), is_job) };
+            Facts { loss, ..Facts::read(&in_flight.folder, &results, exit, machine.clone(), is_job)? };
         let earlier = self.troubles.entry(run).or_default();
         let alternatives = match self.location {
             Location::Here if is_job => Alternatives::Testbed { size: None },

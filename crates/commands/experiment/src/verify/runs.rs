@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use splay_engines::sim::release::has_earlier_links;
 use splay_reporters::counted::WIRE_BYTES;
-use splay_reporters::results::read_json;
+use splay_reporters::summary::Summary;
 use splay_reporters::traffic;
 
 use super::archived::Archived;
@@ -75,7 +75,10 @@ impl Archived {
         let names: BTreeSet<&str> =
             then.keys().copied().chain(now.figures.keys().map(String::as_str)).collect();
         let is_of_kind = |name: &str| name.contains("messages:") || name.contains("bytes:");
-        let instances = read_json(&loaded.store.run(&now.id).join("summary.json"))["instances"].as_f64();
+        let instances = match Summary::read_if_present(&loaded.store.run(&now.id)) {
+            Ok(summary) => summary.map(|summary| f64::from(summary.instances)),
+            Err(error) => return Some(error.to_string()),
+        };
         let had_nodes_down = now.figures.get("engine.live").copied() != instances;
         let has_drops = !has_earlier_links(self.release(id));
         let is_comparable = |name: &&str| {

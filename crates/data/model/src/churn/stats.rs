@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::schedule::NodeAction;
 use super::{ChurnEvent, ChurnTrace};
@@ -52,7 +52,7 @@ pub struct PopulationStats {
 }
 
 /// Distribution of a figure, see [`crate::statistics`].
-#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Distribution {
     /// Number of values.
     pub count: u64,
