@@ -6,7 +6,7 @@ use std::process::Command;
 use std::{env, fs};
 
 /// Functions of the C library that have a hook.
-const HOOKED: [&str; 16] = [
+const HOOKED: [&str; 18] = [
     "open",
     "open64",
     "__open_2",
@@ -18,6 +18,8 @@ const HOOKED: [&str; 16] = [
     "opendir",
     "fopen",
     "fopen64",
+    "tmpfile",
+    "tmpfile64",
     "rename",
     "unlink",
     "remove",

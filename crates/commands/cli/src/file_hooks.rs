@@ -16,6 +16,8 @@ use splay_runtime::c_modules;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::vm::Ctx;
 
+use crate::descriptors::{check_failure, place_descriptor, place_stream};
+
 /// Calls the C library's own function of a name.
 macro_rules! call_original {
     ($name:literal, $signature:ty, $($argument:expr),*) => {{
@@ -143,7 +145,7 @@ unsafe extern "C" fn splay_openat(folder: c_int, name: *const c_char, flags: c_i
             }
             Name::Given(name)
         };
-        libc::syscall(libc::SYS_openat, folder, name.as_ptr(), flags, mode) as c_int
+        place_descriptor(libc::syscall(libc::SYS_openat, folder, name.as_ptr(), flags, mode) as c_int)
     }
 }
 
@@ -161,12 +163,21 @@ unsafe extern "C" fn splay_fopen(name: *const c_char, mode: *const c_char) -> *m
     // SAFETY: the arguments are those of `fopen`.
     unsafe {
         let name = note(name, use_of_mode(bytes(mode)));
-        call_original!(
+        let stream = call_original!(
             c"fopen64",
             unsafe extern "C" fn(*const c_char, *const c_char) -> *mut FILE,
             name.as_ptr(),
             mode
-        )
+        );
+        place_stream(stream, mode)
+    }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn splay_tmpfile() -> *mut FILE {
+    // SAFETY: `tmpfile` opens its file in this mode.
+    unsafe {
+        place_stream(call_original!(c"tmpfile64", unsafe extern "C" fn() -> *mut FILE,), c"w+".as_ptr())
     }
 }
 
@@ -215,12 +226,16 @@ unsafe extern "C" fn splay_popen(command: *const c_char, mode: *const c_char) ->
     unsafe {
         let prepared = note_command(command);
         let command = prepared.as_ptr();
-        call_original!(
+        let pipe = call_original!(
             c"popen",
             unsafe extern "C" fn(*const c_char, *const c_char) -> *mut FILE,
             command,
             mode
-        )
+        );
+        if pipe.is_null() {
+            check_failure();
+        }
+        pipe
     }
 }
 

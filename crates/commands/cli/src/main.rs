@@ -1,6 +1,7 @@
 //! The `splay` command.
 
 mod command;
+mod descriptors;
 mod diagnostics;
 mod file_hooks;
 mod testbed;
@@ -23,6 +24,7 @@ fn main() -> ExitCode {
         snapshot::join_if_shared();
         pool::take_child_mark()
     };
+    splay_drivers::real::raise_descriptor_limit();
     splay_files::lua_files::start();
     splay_files::mirror::start_if_requested();
     // If an instance were the first to read the variable, it would count as an input of the run.

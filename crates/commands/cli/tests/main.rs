@@ -10,6 +10,7 @@ mod checks;
 mod churn;
 mod costs;
 mod departures;
+mod descriptors;
 mod doc;
 mod documents;
 mod endings;

@@ -188,6 +188,9 @@ pub enum Failure {
         "{instances} instances need about {needed} of memory, but only {available} is available: simulate fewer instances"
     )]
     Memory { instances: u32, needed: String, available: String },
+    /// A child process has exited with [`STATUS_MACHINE`], and has said why.
+    #[error("the search has stopped, because a run needs more than its machine provides")]
+    Shortage,
 }
 
 /// Whether the system has no memory or no process for another thread.
@@ -253,7 +256,7 @@ impl Failure {
             },
             Failure::Testbed(_) => 14,
             Failure::Interrupted => STATUS_INTERRUPTED,
-            Failure::Memory { .. } => STATUS_MACHINE,
+            Failure::Memory { .. } | Failure::Shortage => STATUS_MACHINE,
             Failure::Worker(source) | Failure::System { source, .. } if is_limited(source) => STATUS_MACHINE,
             Failure::Worker(_) | Failure::System { .. } => STATUS_BROKEN,
         }

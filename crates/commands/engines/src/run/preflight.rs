@@ -6,7 +6,6 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, ipproto, socket_with, sockopt};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use splay_common::failure::Failure;
 
 use crate::run::reservation::{Reservation, Reservations};
@@ -21,12 +20,7 @@ const PORT_STEP: u32 = 100;
 /// Raises the soft limit of file descriptors to the hard one. Fails if it is below one for each instance.
 /// Returns the new limit (`None`: unlimited).
 pub fn raise_descriptor_limit(instances: u32) -> Result<Option<u64>, Failure> {
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    let now = match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => limit.maximum,
-        Err(_) => limit.current,
-    };
+    let now = splay_drivers::real::raise_descriptor_limit();
     let needed = u64::from(instances) + OWN_DESCRIPTORS;
     match now {
         Some(limit) if limit < needed => Err(Failure::Descriptors { instances, needed, limit }),

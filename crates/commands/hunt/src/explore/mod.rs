@@ -17,7 +17,9 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, setpgid, waitpid};
 use serde_json::json;
-use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
+use splay_common::failure::{
+    Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_MACHINE, print_status,
+};
 use splay_common::interrupt::Interrupt;
 use splay_common::pool::cores;
 use splay_common::shell::shell_line;
@@ -133,6 +135,9 @@ fn watch(args: &ExploreArgs, shared: &Shared, searcher: Pid) -> Result<End, Fail
         match waitpid(Some(searcher), WaitOptions::NOHANG) {
             Ok(None) => {}
             Ok(Some((_, status))) if status.exit_status() == Some(0) => break End::Done,
+            Ok(Some((_, status))) if status.exit_status() == Some(STATUS_MACHINE.into()) => {
+                return Err(Failure::Shortage);
+            }
             _ => {
                 return Err(Failure::System {
                     action: "finish the exploration",

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitOptions, set_parent_process_death_signal, waitpid};
-use splay_common::failure::Failure;
+use splay_common::failure::{Failure, STATUS_MACHINE};
 use splay_engines::sim::fork::leave;
 use splay_runtime::fork::descriptors::Descriptor;
 use splay_runtime::fork::with_single_thread;
@@ -54,9 +54,13 @@ pub fn fork() -> io::Result<Option<Pid>> {
     })
 }
 
-/// Waits for a copy. Returns whether it ended well.
+/// Waits for a copy. Returns whether it ended well. If the machine fell short, this process ends too.
 fn wait(copy: Pid) -> bool {
-    matches!(waitpid(Some(copy), WaitOptions::empty()), Ok(Some((_, status))) if status.exit_status() == Some(0))
+    let Ok(Some((_, status))) = waitpid(Some(copy), WaitOptions::empty()) else { return false };
+    if status.exit_status() == Some(STATUS_MACHINE.into()) {
+        leave(STATUS_MACHINE.into());
+    }
+    status.exit_status() == Some(0)
 }
 
 impl Exploration {

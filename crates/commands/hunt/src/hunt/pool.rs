@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use splay_common::failure::Failure;
+use splay_common::failure::{Failure, STATUS_MACHINE};
 use splay_common::pool::ChildEvent;
 use splay_engines::sim::spec::SimSpec;
 use splay_machines::RemoteEvent;
@@ -144,6 +144,9 @@ impl RunnerPool {
     fn finish(&mut self, runner: usize, event: ChildEvent) -> Result<FinishedRun, Failure> {
         let outcome = match event {
             ChildEvent::Line(line) => serde_json::from_str(&line).map_err(io::Error::from),
+            ChildEvent::Exited(status) if status.code() == Some(STATUS_MACHINE.into()) => {
+                return Err(Failure::Shortage);
+            }
             ChildEvent::Exited(status) => Err(io::Error::other(format!("its process exited ({status})"))),
         };
         let outcome: RunOutcome = outcome.map_err(Failure::system("execute a run"))?;
