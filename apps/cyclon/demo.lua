@@ -40,7 +40,7 @@ view = nil -- set at the start
 
 local MIXING_ROUNDS = 20 -- erase the initial topology
 local WAIT_SECONDS = 60 -- until the other nodes begin to watch whether the first one still judges
-local MAX_HUNTED_NODES = 1000 -- larger runs save the memory of the checks until they need them
+local MAX_HUNTED_NODES = 1000 -- in larger runs, asking `splay.proof` would take too much memory
 
 local function chain()
   if job.position == 1 then return {} end
@@ -51,9 +51,13 @@ end
 -- The other nodes need only a server for it, so they load the check late.
 local function check(overlay, crash, stay)
   if job.position == 1 then require("splay.proof").announce() end
-  local may_be_hunted = crash == 0 and (job.total or #job.nodes) <= MAX_HUNTED_NODES
-  if may_be_hunted and require("splay.proof").is_hunted() then
-    require "bench.membership_recovery"(overlay)
+  local is_small = (job.total or #job.nodes) <= MAX_HUNTED_NODES
+  if crash == 0 and (is_small or job.position == 1) and require("splay.proof").is_hunted() then
+    if is_small then
+      require "bench.membership_recovery"(overlay)
+    else
+      overlay:warn(("above %d nodes, a hunt doesn't check recovery"):format(MAX_HUNTED_NODES))
+    end
   end
   local mixing_seconds = MIXING_ROUNDS * overlay.p.period
   overlay:after(mixing_seconds, function()

@@ -405,7 +405,6 @@ end
 ---
 --- Each node exposes its elements either as an array, which may contain duplicates, or as the keys
 --- of a table whose values are `true`. SPLAY looks for elements that nobody added after every step.
---- Once the sets have thousands of elements, it only does so every few steps, and says so.
 ---
 --- ```lua
 --- local seen = {}

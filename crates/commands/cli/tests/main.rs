@@ -82,6 +82,7 @@ mod testbed_network;
 mod testbed_reports;
 mod testbed_terminal;
 mod testbed_verdicts;
+mod thresholds;
 mod tls;
 mod together;
 mod topology;

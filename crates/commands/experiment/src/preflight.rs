@@ -92,6 +92,7 @@ impl Loaded {
                     || is_group(other)
                     || ((has_groups || is_script(factor)) && other.name == "topology")
                     || (is_queue(factor) && may_limit_rates(other))
+                    || (factor.name == "garbage" && other.name == "lua_states")
             };
             let needed = example.options.iter().filter(|(other, _)| is_needed(other));
             words.extend(needed.filter_map(|(other, level)| option_word(engine, other, level)));

@@ -132,3 +132,23 @@ fn registers_have_one_value() {
     // A value that is written again does not accuse the store.
     assert_eq!(reasons(&["write x 1", "write x 1", "read x 1"]), "");
 }
+
+/// Above 5,000 transactions, the search has to find out what the checker otherwise deduces beforehand.
+#[test]
+#[ignore = "full tier: slow"]
+fn unrelated_transactions_never_change_a_verdict() {
+    let padding: Vec<String> = (0..5_000).map(|key| format!("write p{key} 1")).collect();
+    let (mut held, mut violated) = (0, 0);
+    for bits in 0..16 {
+        // Two blind writers of two keys, whose order only the readers reveal.
+        let read = |bits: u32| format!("read x {}, read y {}", 1 + bits % 2, 1 + bits / 2 % 2);
+        let case = ["write x 1, write y 1 | write x 2, write y 2".to_owned(), read(bits), read(bits / 4)];
+        let mut groups: Vec<&str> = case.iter().map(String::as_str).collect();
+        let holds = reasons(Model::Registers, &groups).is_empty();
+        groups.extend(padding.iter().map(String::as_str));
+        assert_eq!(reasons(Model::Registers, &groups).is_empty(), holds, "{case:?}");
+        held += u32::from(holds);
+        violated += u32::from(!holds);
+    }
+    assert_eq!((held, violated), (2, 14));
+}

@@ -57,6 +57,8 @@ pub enum DepartureKind {
     Targets,
     /// A limit of the sandbox refused something.
     Limit,
+    /// One of SPLAY's own bounds has changed the run, or weakened a check.
+    Threshold,
     SameRandomNumbers,
     /// Requests have no latency, because they failed or never finished.
     OmittedRequests,
@@ -78,6 +80,10 @@ impl Departure {
 
     pub fn flaw(cause: Cause, happened: impl Into<String>) -> Departure {
         Departure::new(Severity::Flaw, cause, happened)
+    }
+
+    pub fn threshold(happened: impl Into<String>) -> Departure {
+        Departure::warning(Cause::Program, happened).of_kind(DepartureKind::Threshold)
     }
 
     pub fn new(severity: Severity, cause: Cause, happened: impl Into<String>) -> Departure {

@@ -413,7 +413,7 @@ impl Worker {
             Some(Duration::ZERO)
         };
         self.account_cpu(None);
-        let next_check = if self.rounds.is_within_instant() { None } else { self.check_changes() };
+        let next_check = self.check_instant();
         let wait_until = wait_until.into_iter().chain(next_check).chain(self.report_due_samples()).min();
         let mut wakes = std::mem::take(&mut self.wakes);
         // The driver's poll also returns when it has sent its pending data.

@@ -1,7 +1,7 @@
 //! Finds the cause of each packet: the packet whose receipt ran the code that sent it, directly or through new threads and
 //! events. It joins the steps of the nodes with the packets of the network.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use rustc_hash::FxHashMap;
 use splay_drivers::driver::{Cause, Step};
@@ -11,29 +11,40 @@ use crate::observer::{ConnectionId, Packet};
 use crate::steps::NodeStep;
 use crate::time::{Time, nanoseconds};
 
-/// Sends and packets between two nodes that wait for their partners, at most.
-const MAX_WAITING: usize = 256;
-
-/// Receipts that can still be causes, at most.
-const MAX_RECEIPTS: usize = 1 << 20;
-
 /// Counts the packets of a run from 1.
 pub type PacketNumber = u64;
 
-/// Things between two nodes, the oldest first. Never iterated.
-type Waiting<T> = FxHashMap<(u32, u32), VecDeque<(Payload, T)>>;
-
-/// A send, its packet and its receipt have this in common.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Payload {
-    hash: u64,
+/// The datagrams from one node to another, or one direction of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Channel {
+    from: u32,
+    to: u32,
     connection: Option<ConnectionId>,
 }
 
+/// A send, its packet and its receipt have this in common.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Payload {
+    channel: Channel,
+    hash: u64,
+}
+
 impl Payload {
-    fn new(bytes: &[u8], connection: Option<ConnectionId>) -> Payload {
-        Payload { hash: hash(bytes) as u64, connection }
+    fn new(from: u32, to: u32, connection: Option<ConnectionId>, bytes: &[u8]) -> Payload {
+        Payload { channel: Channel { from, to, connection }, hash: hash(bytes) as u64 }
     }
+}
+
+/// A time, and a counter that orders the entries with that time.
+type Stamp = (Time, u64);
+
+/// Sends that wait for their packets, or packets that wait for their receipts.
+#[derive(Debug, Default)]
+struct Waiting<T> {
+    added: u64,
+    entries: BTreeMap<(Payload, Stamp), T>,
+    /// The hashes of the entries that belong to connections.
+    of_streams: BTreeMap<(Channel, Stamp), u64>,
 }
 
 /// The number of a packet, and the reason why it was sent.
@@ -49,10 +60,10 @@ pub struct Origin {
 #[derive(Debug, Default)]
 pub struct Causes {
     packets: PacketNumber,
-    /// Causes of sends whose packets have not been seen, with their times.
-    sends: Waiting<(Time, (Cause, Option<PacketNumber>))>,
-    /// Packets that were not received, with their arrivals.
-    in_flight: Waiting<(Time, PacketNumber)>,
+    /// Causes of sends whose packets have not been seen, by their times.
+    sends: Waiting<(Cause, Option<PacketNumber>)>,
+    /// Packets that were not received, by their arrivals.
+    in_flight: Waiting<PacketNumber>,
     /// Steps that received a packet, in ascending order, with their nodes.
     receipts: VecDeque<(Cause, u32, PacketNumber)>,
     /// By node: the last two microseconds in which it made steps, the earlier one first. Never iterated.
@@ -60,6 +71,11 @@ pub struct Causes {
 }
 
 impl Causes {
+    /// Saves memory in a long run. Afterwards, a packet that an older receipt causes seems to have no cause.
+    pub fn keep_last_receipts(&mut self, count: usize) {
+        self.receipts.drain(..self.receipts.len().saturating_sub(count));
+    }
+
     /// Returns the packet that the step receives, if it is known.
     pub fn step(&mut self, step: &NodeStep<'_>) -> Option<PacketNumber> {
         let (now, active_at) = (nanoseconds(step.at), self.active_at.entry(step.node).or_default());
@@ -72,84 +88,79 @@ impl Causes {
                 let index = self.receipts.binary_search_by_key(&step.cause, |receipt| receipt.0).ok();
                 let receipt =
                     index.map(|index| self.receipts[index]).filter(|receipt| receipt.1 == step.node);
-                let payload = Payload::new(bytes, step.connection);
-                push(
-                    &mut self.sends,
-                    (step.node, to),
-                    payload,
-                    (now, (step.cause, receipt.map(|receipt| receipt.2))),
-                );
+                let payload = Payload::new(step.node, to, step.connection, bytes);
+                self.sends.add(payload, now, (step.cause, receipt.map(|receipt| receipt.2)));
                 None
             }
             Step::Receive(from, bytes) => {
-                let (way, payload) = ((from, step.node), Payload::new(bytes, step.connection));
-                let first = self.first_queued(way, payload, idle_since, now);
-                let is_possible = |&(at, packet): &(Time, _)| {
-                    at / 1000 <= now / 1000 && first.is_none_or(|first| packet == first)
-                };
-                let received = take(&mut self.in_flight, way, payload, is_possible);
-                self.receipts.extend(received.map(|(_, packet)| (step.cause, step.node, packet)));
-                if self.receipts.len() > MAX_RECEIPTS {
-                    self.receipts.pop_front();
-                }
-                received.map(|(_, packet)| packet)
+                let packet =
+                    self.receive(Payload::new(from, step.node, step.connection, bytes), idle_since, now)?;
+                self.receipts.push_back((step.cause, step.node, packet));
+                Some(packet)
             }
             _ => None,
         }
     }
 
-    /// The first of the equal datagrams that have waited for a node, as during a pause. If one arrives just now, the node reads
-    /// without delay, so earlier ones have met a closed socket.
-    fn first_queued(
-        &self,
-        way: (u32, u32),
-        payload: Payload,
-        idle_since: Time,
-        now: Time,
-    ) -> Option<PacketNumber> {
-        let queue = self.in_flight.get(&way).filter(|_| payload.connection.is_none())?;
-        let equal = queue.iter().filter(|(other, _)| *other == payload).map(|(_, arrival)| *arrival);
-        let since = |begin| equal.clone().filter(|(at, _)| (begin..now + 1000).contains(at)).min();
-        since(now).or_else(|| since(idle_since)).map(|(_, packet)| packet)
+    /// Of equal datagrams that have waited for a node, as during a pause, the first is received first. If
+    /// one arrives just now, the node reads without delay, so earlier ones have met a closed socket.
+    fn receive(&mut self, payload: Payload, idle_since: Time, now: Time) -> Option<PacketNumber> {
+        // The times of steps are whole microseconds.
+        let until = now + 999;
+        if payload.channel.connection.is_none() {
+            for since in [now, idle_since] {
+                if let Some(packet) = self.in_flight.take_first(payload, since, until) {
+                    return Some(packet);
+                }
+            }
+        }
+        self.in_flight.take_last(payload, until)
     }
 
     /// Numbers a packet, and finds its cause.
     pub fn packet(&mut self, packet: &Packet<'_>) -> Origin {
         self.packets += 1;
-        let (way, payload) = ((packet.from, packet.to), Payload::new(packet.bytes, packet.connection));
+        let payload = Payload::new(packet.from, packet.to, packet.connection, packet.bytes);
         if let Some(arrives) = packet.arrives {
-            push(&mut self.in_flight, way, payload, (arrives, self.packets));
+            self.in_flight.add(payload, arrives, self.packets);
         }
         // A packet on limited links is seen when it arrives, and its sender may have sent others since.
-        let send = take(&mut self.sends, way, payload, |(at, _)| *at <= packet.left);
-        let (step, cause) = send.map(|(_, origin)| origin).unzip();
+        let (step, cause) = self.sends.take_last(payload, packet.left).unzip();
         Origin { number: self.packets, step, packet: cause.flatten() }
     }
 }
 
-fn push<T>(waiting: &mut Waiting<T>, way: (u32, u32), payload: Payload, value: T) {
-    let queue = waiting.entry(way).or_default();
-    if queue.len() == MAX_WAITING {
-        queue.pop_front();
+impl<T> Waiting<T> {
+    fn add(&mut self, payload: Payload, at: Time, value: T) {
+        self.added += 1;
+        let stamp = (at, self.added);
+        self.entries.insert((payload, stamp), value);
+        if payload.channel.connection.is_some() {
+            self.of_streams.insert((payload.channel, stamp), payload.hash);
+        }
     }
-    queue.push_back((payload, value));
-}
 
-/// Takes the last possible partner with this payload. Streams join and split payloads, so another one of the stream will do.
-fn take<T>(
-    waiting: &mut Waiting<T>,
-    way: (u32, u32),
-    payload: Payload,
-    is_possible: impl Fn(&T) -> bool,
-) -> Option<T> {
-    let queue = waiting.get_mut(&way)?;
-    let is_of_stream = |other: &Payload| other.connection.is_some() && other.connection == payload.connection;
-    let exact = queue.iter().rposition(|(other, value)| *other == payload && is_possible(value));
-    let index = exact
-        .or_else(|| queue.iter().rposition(|(other, value)| is_of_stream(other) && is_possible(value)))?;
-    let (_, value) = queue.remove(index)?;
-    if queue.is_empty() {
-        waiting.remove(&way);
+    /// Takes the first entry with this payload in a period.
+    fn take_first(&mut self, payload: Payload, since: Time, until: Time) -> Option<T> {
+        let (&(_, stamp), _) =
+            self.entries.range((payload, (since, 0))..=(payload, (until, u64::MAX))).next()?;
+        self.remove(payload, stamp)
     }
-    Some(value)
+
+    /// Takes the last entry with this payload up to a time. Streams join and split payloads, so another
+    /// entry of the stream will do.
+    fn take_last(&mut self, payload: Payload, until: Time) -> Option<T> {
+        let (first, last) = ((0, 0), (until, u64::MAX));
+        if let Some((&(_, stamp), _)) = self.entries.range((payload, first)..=(payload, last)).next_back() {
+            return self.remove(payload, stamp);
+        }
+        let channel = payload.channel;
+        let (&(_, stamp), &hash) = self.of_streams.range((channel, first)..=(channel, last)).next_back()?;
+        self.remove(Payload { channel, hash }, stamp)
+    }
+
+    fn remove(&mut self, payload: Payload, stamp: Stamp) -> Option<T> {
+        self.of_streams.remove(&(payload.channel, stamp));
+        self.entries.remove(&(payload, stamp))
+    }
 }

@@ -67,13 +67,13 @@ impl InstanceDisks {
         false
     }
 
-    /// Loses a part of what the killed instance has not synced.
-    pub(crate) fn fail_power(&mut self, position: u32) {
-        let Some((disk, failures)) = self.disks.get_mut(&position) else { return };
+    /// Loses a part of what the killed instance has not synced. See [`SimulatedDisk::fail_power`].
+    pub(crate) fn fail_power(&mut self, position: u32) -> bool {
+        let Some((disk, failures)) = self.disks.get_mut(&position) else { return false };
         let mut random = self.seed.stream(Purpose::PowerFailure { position, earlier_failures: *failures });
         *failures += 1;
         // The files are in a folder of the run. If they cannot be changed, the program finds more data than
         // after a real failure, which is no error of the program.
-        let _ = disk.fail_power(&mut random);
+        matches!(disk.fail_power(&mut random), Ok(true))
     }
 }

@@ -16,7 +16,7 @@ use crate::model::FaultId;
 use crate::time::Time;
 
 /// Tells apart the connections between two nodes, by their ports. Both ends have the same value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId(u16, u16);
 
 impl ConnectionId {

@@ -4,8 +4,8 @@
 //!
 //! A killed program runs no finalisers. Half of the power failures lose no change of names. A failure loses
 //! at most the last 1024 writes to a file, and the last 64 changes of names, which have replaced at most 4
-//! MiB. Operating systems write older ones by themselves. Without the sandbox, object stores and files of C
-//! modules are in the current folder.
+//! MiB: undoing them takes memory. A failure says so if these bounds have spared older changes. Without the
+//! sandbox, object stores and files of C modules are in the current folder.
 
 use splay_files::snapshot;
 
@@ -24,7 +24,7 @@ use splay_model::seed::SplitMix64;
 pub use buffer::Buffering;
 use buffer::{BUFFER_BYTES, WriteBuffer};
 pub use losses::{FileLoss, LostChange};
-use names::{NameHolder, UnsyncedNames};
+use names::{LostNames, NameHolder, UnsyncedNames};
 pub use own_folder::{Access, FileUse, OwnFolder};
 
 /// Writes to a file that a power failure can undo. Of more, the oldest are durable: an operating system also
@@ -66,7 +66,15 @@ struct FileLog {
     /// `None`: removed.
     path: Option<PathBuf>,
     bytes: u64,
-    unsynced: VecDeque<UnsyncedWrite>,
+    unsynced: UnsyncedWrites,
+}
+
+#[derive(Debug, Default)]
+struct UnsyncedWrites {
+    /// Oldest first.
+    latest: VecDeque<UnsyncedWrite>,
+    /// Earlier writes weren't synced either, but can no longer be undone.
+    has_forgotten: bool,
 }
 
 /// A write that the operating system has accepted.
@@ -121,7 +129,7 @@ impl SimulatedDisk {
         let log = &mut state.files[file];
         // Another program has shortened or replaced the file.
         if metadata.len() < log.bytes {
-            log.unsynced.clear();
+            log.unsynced = UnsyncedWrites::default();
         }
         log.bytes = metadata.len();
         let number = state.next_number;
@@ -181,8 +189,10 @@ impl SimulatedDisk {
         let state = &mut *self.state.borrow_mut();
         if let Some(open) = state.open.get(&number) {
             let file = &mut state.files[open.file];
-            file.unsynced.clear();
-            state.names.sync(|change| Some(&change.path) == file.path.as_ref());
+            file.unsynced = UnsyncedWrites::default();
+            if let Some(path) = &file.path {
+                state.names.sync_file(path);
+            }
         }
     }
 
@@ -194,9 +204,11 @@ impl SimulatedDisk {
         let path = absolute(own.as_deref().unwrap_or(name));
         let mut state = self.state.borrow_mut();
         if let Some(&file) = state.by_path.get(&path) {
-            state.files[file].unsynced.clear();
+            state.files[file].unsynced = UnsyncedWrites::default();
         }
-        state.names.sync(|change| path.ancestors().take(2).any(|folder| change.is_in(folder)));
+        for folder in path.ancestors().take(2) {
+            state.names.sync_folder(folder);
+        }
         Ok(())
     }
 
@@ -206,7 +218,7 @@ impl SimulatedDisk {
         if let Some(bytes) = self.take(number, usize::MAX) {
             let state = self.state.borrow();
             let file = &state.files[state.open[&number].file];
-            if let (Some(path), Some(write)) = (&file.path, file.unsynced.back()) {
+            if let (Some(path), Some(write)) = (&file.path, file.unsynced.latest.back()) {
                 let _ = write_at(path, write.at, &bytes);
             }
         }
@@ -233,7 +245,8 @@ impl SimulatedDisk {
     /// Whether a power failure can lose data or names that a crash of the program keeps.
     pub fn has_unsynced_data(&self) -> bool {
         let state = self.state.borrow();
-        !state.names.is_empty() || state.by_path.values().any(|&file| !state.files[file].unsynced.is_empty())
+        !state.names.is_empty()
+            || state.by_path.values().any(|&file| !state.files[file].unsynced.latest.is_empty())
     }
 
     /// Whether all files that the instance has written are in a folder.
@@ -341,14 +354,17 @@ impl SimulatedDisk {
 
     /// Loses a part of the unsynced changes after the program has been killed. A random number of the first changes of names
     /// survive. So do a random number of the first writes of each file, and a random part of the next one.
-    pub fn fail_power(&self, random: &mut SplitMix64) -> io::Result<()> {
+    ///
+    /// Returns whether the failure had to spare unsynced changes, because they were too old to undo.
+    pub fn fail_power(&self, random: &mut SplitMix64) -> io::Result<bool> {
         let state = &mut *self.state.borrow_mut();
-        state.lose_names(random)?;
+        let mut has_spared = state.lose_names(random)?;
         for file in &mut state.files {
-            let unsynced = std::mem::take(&mut file.unsynced);
+            let UnsyncedWrites { latest: unsynced, has_forgotten } = std::mem::take(&mut file.unsynced);
             let Some(path) = file.path.as_ref().filter(|path| !unsynced.is_empty() && path.is_file()) else {
                 continue;
             };
+            has_spared |= has_forgotten;
             let kept = random.below(unsynced.len() as u32 + 1) as usize;
             let (mut image, mut lost) = (std::fs::read(path)?, Vec::new());
             for (index, write) in unsynced.iter().enumerate().skip(kept).rev() {
@@ -363,7 +379,7 @@ impl SimulatedDisk {
             std::fs::write(path, &image)?;
             file.bytes = image.len() as u64;
         }
-        Ok(())
+        Ok(has_spared)
     }
 }
 
@@ -371,7 +387,11 @@ impl DiskState {
     /// Index of the file with a path, which it gets at the first call.
     fn index_of(&mut self, path: &Path) -> usize {
         *self.by_path.entry(path.to_owned()).or_insert_with(|| {
-            self.files.push(FileLog { path: Some(path.to_owned()), bytes: 0, unsynced: VecDeque::new() });
+            self.files.push(FileLog {
+                path: Some(path.to_owned()),
+                bytes: 0,
+                unsynced: UnsyncedWrites::default(),
+            });
             self.files.len() - 1
         })
     }
@@ -384,8 +404,10 @@ impl DiskState {
         self.names.push(path, from, before);
     }
 
-    fn lose_names(&mut self, random: &mut SplitMix64) -> io::Result<()> {
-        for change in self.names.lose(random) {
+    /// The result is that of [`SimulatedDisk::fail_power`].
+    fn lose_names(&mut self, random: &mut SplitMix64) -> io::Result<bool> {
+        let LostNames { changes, has_spared } = self.names.lose(random);
+        for change in changes {
             change.undo()?;
             self.losses.push(change.as_loss());
             match &change.from {
@@ -397,7 +419,7 @@ impl DiskState {
                 self.files[file].unsynced = saved.unsynced;
             }
         }
-        Ok(())
+        Ok(has_spared)
     }
 
     fn move_file(&mut self, from: &Path, to: &Path) {
@@ -412,7 +434,7 @@ impl DiskState {
     fn forget(&mut self, path: &Path) {
         if let Some(file) = self.by_path.remove(path) {
             self.files[file].path = None;
-            self.files[file].unsynced = VecDeque::new();
+            self.files[file].unsynced = UnsyncedWrites::default();
         }
     }
 }
@@ -426,9 +448,10 @@ impl FileLog {
             }
             _ => Vec::new(),
         };
-        self.unsynced.push_back(UnsyncedWrite { at, length, bytes_before: self.bytes, replaced });
-        if self.unsynced.len() > MAX_UNSYNCED_WRITES {
-            self.unsynced.pop_front();
+        self.unsynced.latest.push_back(UnsyncedWrite { at, length, bytes_before: self.bytes, replaced });
+        if self.unsynced.latest.len() > MAX_UNSYNCED_WRITES {
+            self.unsynced.latest.pop_front();
+            self.unsynced.has_forgotten = true;
         }
         self.bytes = self.bytes.max(at + length);
     }

@@ -19,8 +19,9 @@ use splay_report::{InstanceNumber, Session};
 use crate::machines::{MAX_CLOCK_ERROR, MachineClock};
 use describe::MAX_OPERATIONS;
 
-/// A history is judged by the clocks of at most this many machines.
-const MAX_CLOCKS: usize = 8;
+/// The search by each of the first clocks gets the whole budget. All further ones share as much again, so that
+/// many machines don't hold up a controller. If a share is too small, the history counts as too long.
+const CLOCKS_WITH_BUDGET: usize = 8;
 
 /// The beginning or the end of an operation.
 #[derive(Debug, Clone)]
@@ -224,7 +225,8 @@ pub(crate) fn judge(
             "some instances check it at the level `{one}`, and others at `{other}`"
         ));
     }
-    let judge_in_order = |events| judge_in_order(name, recorded, events, budget, clocks.is_empty());
+    let judge_within = |events, budget| judge_in_order(name, recorded, events, budget, clocks.is_empty());
+    let judge_in_order = |events| judge_within(events, budget);
     let mut events = recorded.events.clone();
     if clocks.is_empty() {
         // Reports of different workers arrive out of order.
@@ -266,7 +268,12 @@ pub(crate) fn judge(
             };
         }
     };
-    for own in clocks.iter().filter(has_operations).take(MAX_CLOCKS).chain([&reference]) {
+    let used: Vec<&MachineClock> = clocks.iter().filter(has_operations).collect();
+    for (index, own) in used.iter().copied().chain([&reference]).enumerate() {
+        let mut budget = budget;
+        if (CLOCKS_WITH_BUDGET..used.len()).contains(&index) {
+            budget.steps /= (used.len() / CLOCKS_WITH_BUDGET) as u64;
+        }
         let mut ordered = events.clone();
         ordered.sort_by_cached_key(|event| {
             let of_others = || error(own) + errors.get(&event.instance).copied().unwrap_or(worst);
@@ -277,7 +284,7 @@ pub(crate) fn judge(
                 event.at + margin
             }
         });
-        match judge_in_order(ordered) {
+        match judge_within(ordered, budget) {
             HistoryResult::Held(_) => {}
             undecided @ HistoryResult::Undecided(_) => result = undecided,
             decided => return decided,
@@ -418,6 +425,39 @@ mod tests {
     #[test]
     fn skew_excuses_a_stale_read_only_on_another_machine_and_within_the_uncertainty() {
         assert_eq!([is_violated(2, 119), is_violated(2, 121), is_violated(1, 101)], [false, true, true]);
+    }
+
+    /// The read is only provably stale by the clock of its own machine, which comes last.
+    #[test]
+    fn every_machine_s_clock_can_prove_a_violation() {
+        let event = |ms, instance, phase| HistoryEvent {
+            at: Duration::from_millis(ms),
+            instance,
+            session: 0,
+            number: 1,
+            phase,
+        };
+        let read = |ms, instance| {
+            [
+                event(ms, instance, Phase::Invoke { name: "read".into(), arguments: Vec::new() }),
+                event(ms + 1, instance, Phase::Ok(vec![b""[..].into()])),
+            ]
+        };
+        for machines in [8, 9, 40] {
+            let mut events: Vec<HistoryEvent> =
+                (1..machines).flat_map(|instance| read(10, instance)).collect();
+            let write = Phase::Invoke { name: "write".into(), arguments: vec![b"i1e"[..].into()] };
+            events.extend([event(99, machines, write), event(100, machines, Phase::Ok(Vec::new()))]);
+            events.extend(read(101, machines));
+            let clock = |instance| MachineClock {
+                uncertainty: Duration::from_millis(10),
+                instances: [instance].into(),
+                ..MachineClock::default()
+            };
+            let clocks: Vec<MachineClock> = (1..=machines).map(clock).collect();
+            let result = judge_at(Level::Linearizable, &Session::Thread(1), events, &clocks);
+            assert!(matches!(result, HistoryResult::Violated { .. }), "{machines} machines");
+        }
     }
 
     #[test]

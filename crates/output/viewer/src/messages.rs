@@ -24,6 +24,9 @@ const WINDOW: Size = Size { messages: 10_000, bytes: 500_000 };
 /// Longer arguments and results are cut: they are data, which no one reads.
 const MAX_TEXT_CHARS: usize = 4_000;
 
+/// Once messages are sampled, only this many of the latest receipts can still be causes.
+const RECEIPTS_IN_SAMPLE: usize = 1 << 20;
+
 /// Nanoseconds of virtual time in the unit of the page.
 const MICROSECOND: Time = 1000;
 
@@ -127,6 +130,10 @@ impl Messages {
     /// others.
     pub fn add(&mut self, packet: &Packet<'_>) {
         let origin = self.causes.packet(packet);
+        // By then, the page says that it only has a sample, which seldom includes a message's cause anyway.
+        if self.level > 0 {
+            self.causes.keep_last_receipts(RECEIPTS_IN_SAMPLE);
+        }
         if packet.from == 0 || packet.to == 0 {
             return;
         }

@@ -32,6 +32,7 @@ use std::sync::Arc;
 use splay_common::failure::{Failure, print_status};
 use splay_runtime::host::VERDICT;
 use splay_runtime::program::Program;
+use splay_simulator::EPOCH;
 use splay_viewer::explanation::Explanation;
 
 use crate::monitor::{FoundViolation, Judgement};
@@ -70,6 +71,12 @@ pub fn explain(
         messages.filter(|message| verdict.as_ref().is_none_or(|verdict| !verdict.is_of_judge(message)));
     let mut difference = difference::from_passing_run(&rerun, &trace, messages)?;
     difference.extend(backoff_hint(&trace, found));
+    if let Some(at) = trace.flow.abandoned_at {
+        difference.push(format!(
+            "the program computes so much that this explanation ignores its variables after {:.3} s",
+            at.saturating_sub(EPOCH).as_secs_f64()
+        ));
+    }
     let explanation = Explanation { lines, difference };
     let picture = diagram::draw(&spec.name, found, &explanation, &trace);
     Ok(Some(Explained { found: found.clone(), explanation, picture }))

@@ -43,6 +43,8 @@ pub type RunOutcome = Outcome<Injections>;
 pub struct Injections {
     /// The kinds of injection points in the time of faults, and the number of each.
     pub points: Vec<(PointKind, u32)>,
+    /// The run had too many kinds to list them all.
+    pub has_ignored_points: bool,
     /// The rules that were injected, each with its targeted fault. An ambush's faults of messages have none.
     pub injected: Vec<(Option<TargetedFault>, String)>,
     /// A sample of the times at which a timer made a node send a message, each with the node.

@@ -70,6 +70,7 @@ fn run(base: &SimSpec, program: &Arc<Program>, request: RunRequest) -> Result<Ru
     let mut injector = injector.borrow_mut();
     let injections = Injections {
         points: std::mem::take(&mut injector.points.counts).into_iter().collect(),
+        has_ignored_points: injector.points.has_ignored,
         injected: std::mem::take(&mut injector.injected),
         initiatives: std::mem::take(&mut injector.initiatives),
         sentences: std::mem::take(&mut injector.sentences),

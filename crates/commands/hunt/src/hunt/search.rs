@@ -9,6 +9,7 @@ use splay_common::failure::Failure;
 use splay_model::script::{FaultRule, Script};
 use splay_report::checks::{Check, CheckKind, CheckState, Checks, Gap};
 use splay_reporters::check_results::VerdictState;
+use splay_reporters::warnings::warn;
 use splay_simulator::dissect::points::PointKind;
 
 use super::evidence::HuntEvidence;
@@ -16,7 +17,7 @@ use super::kind::{FaultKind, narrowest_kind};
 use super::messages::RunOutcome;
 use super::planner::{Planner, counts_as_violation};
 use super::pool::{FinishedRun, RunId, RunnerPool};
-use super::targets::TargetedFault;
+use super::targets::{MAX_KINDS, TargetedFault};
 use super::{SearchControl, TestCase, note};
 use crate::monitor::FoundViolation;
 
@@ -78,6 +79,8 @@ pub struct SearchStats {
     pub tried: BTreeSet<FaultKind>,
     /// Runs that reached new states.
     pub productive: Vec<TestCase>,
+    /// The warnings about SPLAY's own bounds so far.
+    pub thresholds: BTreeSet<String>,
 }
 
 /// A run that violates a check.
@@ -158,6 +161,7 @@ impl SearchStats {
             self.growth.push((self.runs, self.states.len()));
             self.productive.push(case.clone());
         }
+        self.warn_of_thresholds(outcome);
         self.add_seen(self.runs, &outcome.seen);
         outcome.fault_kinds.iter().for_each(|kind| *self.faults.entry(kind.clone()).or_default() += 1);
         // A missed deadline that doesn't count is no violation.
@@ -204,6 +208,21 @@ impl SearchStats {
                 note(&format!("in the first such run, {history}"));
             }
             self.undecided += 1;
+        }
+    }
+
+    fn warn_of_thresholds(&mut self, outcome: &RunOutcome) {
+        let mut texts: Vec<&str> = outcome.thresholds.iter().map(String::as_str).collect();
+        if outcome.injections.has_ignored_points || self.states.len() > MAX_KINDS {
+            texts.push(
+                "the program has so many kinds of messages or files that the hunt injects no faults \
+                 between some of its steps; keep data out of their names",
+            );
+        }
+        for text in texts {
+            if self.thresholds.insert(text.to_owned()) {
+                warn(text);
+            }
         }
     }
 

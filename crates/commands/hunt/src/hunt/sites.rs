@@ -12,9 +12,6 @@ use super::draw::one_of;
 use super::generate::{FaultGenerator, round_to_millis};
 use super::kind::FaultKind;
 
-/// With more sites, each is such a small part of the job that the usual faults cover its loss.
-const MAX_SITES: usize = 16;
-
 /// The shortest outage, as a share of the time for faults. Shorter ones seldom outlast a timeout.
 const MIN_SHARE: f64 = 0.25;
 
@@ -24,12 +21,12 @@ pub struct SiteFaults {
 }
 
 impl SiteFaults {
-    /// Returns `None` unless there are a few sites, and some nodes share one.
+    /// Returns `None` unless there are several sites, and some nodes share one.
     pub fn new(sites: &Sites) -> Option<SiteFaults> {
         let used = sites.all().map(|(_, nodes)| nodes).filter(|nodes| !nodes.is_empty());
-        let sites: Vec<Vec<u32>> = used.take(MAX_SITES + 1).map(<[u32]>::to_vec).collect();
+        let sites: Vec<Vec<u32>> = used.map(<[u32]>::to_vec).collect();
         let are_shared = sites.iter().any(|nodes| nodes.len() > 1);
-        ((2..=MAX_SITES).contains(&sites.len()) && are_shared).then_some(SiteFaults { sites })
+        (sites.len() > 1 && are_shared).then_some(SiteFaults { sites })
     }
 
     /// The nodes of a random site.

@@ -37,6 +37,8 @@ const SHORTEST_FRACTION: f64 = 1.0 / 32.0;
 /// Delays go down to this fraction of the longest. Delays below the timeouts of a protocol reorder its messages, and lose none.
 const SHORTEST_DELAY_FRACTION: f64 = 1.0 / 8.0;
 
+/// The most faults that a run draws, and the most nodes in a wave of restarts. Each becomes a rule that
+/// has to be checked against all others, and that shrinking has to try without.
 const MAX_TARGETED: u32 = 12;
 
 /// Recurring cuts strike at up to this number of kinds of points in a run.
@@ -50,7 +52,7 @@ const MAX_RECURRING_RATE: f64 = 0.5;
 const RECURRING_FRACTIONS: (f64, f64) = (1.0 / 20.0, 1.0 / 3.0);
 
 /// Further kinds of injection points are not targeted.
-const MAX_KINDS: usize = 2000;
+pub const MAX_KINDS: usize = 2000;
 
 /// A fault that waits for a kind of injection point. The run turns it into a rule with a time, a node and a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

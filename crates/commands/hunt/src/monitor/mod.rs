@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use splay_common::failure::Failure;
 use splay_model::churn::{ChurnEvent, NodeAction};
+use splay_model::departure::DepartureKind;
 use splay_model::faults::{CrashMode, Effect, Fault, NodeSet, Row, Targets};
 use splay_model::scenario::{ScenarioChange, ScenarioReport};
 use splay_report::checks::{Check, CheckKind, Gap};
@@ -95,6 +96,7 @@ struct RunMonitor {
     excused: Option<FoundViolation>,
     excuses_eventually: bool,
     warnings: Vec<String>,
+    thresholds: Vec<String>,
     failure: Option<(u32, String)>,
     finished: u32,
     check_results: CheckResults,
@@ -167,6 +169,7 @@ impl RunMonitor {
             excused: self.excused,
             excuses_eventually: self.excuses_eventually,
             warnings: self.warnings,
+            thresholds: self.thresholds,
             failure: self.failure,
             finished: self.finished,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
@@ -276,6 +279,9 @@ impl RunMonitor {
         }
         let (at, instance, what) = match report {
             Report::Check { instance, at, check } => return self.check(since(at), instance, *check),
+            Report::Departure { departure, .. } if departure.kind == DepartureKind::Threshold => {
+                return self.thresholds.push(departure.to_string());
+            }
             Report::Departure { departure, .. } => return self.warnings.push(departure.to_string()),
             Report::ThreadDied { instance, at, message, .. } => (at, instance, message),
             Report::Ended { instance, at, reason, .. } => match reason {

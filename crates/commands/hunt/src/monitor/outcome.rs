@@ -52,6 +52,8 @@ pub struct Outcome<Injections = ()> {
     pub excuses_eventually: bool,
     /// Warnings of the runtime.
     pub warnings: Vec<String>,
+    /// Those about SPLAY's own bounds, which a hunt reports from any run.
+    pub thresholds: Vec<String>,
     /// The first instance that has failed or lost a thread, with the error.
     pub failure: Option<(u32, String)>,
     /// Number of instances whose programs have ended by themselves, without an error.

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use splay_model::departure::Departure;
+
 use super::Worker;
+use crate::host::Report;
 
 /// Runs in a batch. Between two batches, the host gets its turn and a real network is polled.
 const BATCH_RUNS: u32 = 32;
@@ -22,6 +25,8 @@ pub(super) struct Rounds {
     runs_left: usize,
     /// See [`Worker::keep_instants_whole`].
     stops_clock: bool,
+    /// The last instant has ended although instances were still ready.
+    was_cut_short: bool,
 }
 
 impl Rounds {
@@ -40,6 +45,34 @@ impl Worker {
     /// recordings up to release 0.3.0 expect.
     pub fn keep_instants_whole(&mut self) {
         self.rounds.stops_clock = true;
+    }
+
+    /// Runs the global checks if an instant is over. Returns their next deadline.
+    #[inline]
+    pub(super) fn check_instant(&mut self) -> Option<Duration> {
+        if self.rounds.is_within_instant() {
+            return None;
+        }
+        if !self.rounds.was_cut_short {
+            return self.check_changes();
+        }
+        self.totals.checks.violation.take();
+        let next_deadline = self.check_changes();
+        if self.totals.checks.violation.borrow().is_some() {
+            self.warn_of_threshold(
+                "a global check failed while threads were still yielding, so it may have seen unfinished \
+                 work: the clock advances after 32 yields in a row",
+            );
+        }
+        next_deadline
+    }
+
+    /// Says once that one of SPLAY's own bounds has changed the run.
+    pub fn warn_of_threshold(&self, text: &'static str) {
+        if self.totals.is_new_topic(text) {
+            let (at, departure) = (self.driver.borrow().wall(), Box::new(Departure::threshold(text)));
+            (self.sink.borrow_mut())(Report::Departure { instance: 0, at, departure });
+        }
     }
 
     /// Returns the virtual time that passes if instances are still ready; `None`: the next batch follows at the same instant.
@@ -62,7 +95,8 @@ impl Worker {
         }
         let Rounds { begun, stops_clock, .. } = self.rounds;
         if self.runnable.is_empty() || self.rounds.are_used_up() || begun > MAX_ROUNDS {
-            self.rounds = Rounds { stops_clock, ..Rounds::default() };
+            let was_cut_short = stops_clock && !self.runnable.is_empty();
+            self.rounds = Rounds { stops_clock, was_cut_short, ..Rounds::default() };
         } else if stops_clock {
             return None;
         }

@@ -79,6 +79,8 @@ pub struct Points {
     previous: BTreeMap<u32, StepName>,
     /// Number of injection points of each kind.
     pub counts: BTreeMap<PointKind, u32>,
+    /// The run has more kinds than those.
+    pub has_ignored: bool,
 }
 
 impl Points {
@@ -98,7 +100,9 @@ impl Points {
             unsynced: step.has_unsynced_data,
             granted: previous.is_grant,
         };
-        Some(Point { kind, number: self.count(kind), previous, next })
+        let number = self.count(kind);
+        self.has_ignored |= number.is_none();
+        Some(Point { kind, number, previous, next })
     }
 
     /// Notes that a node takes the step after a point.

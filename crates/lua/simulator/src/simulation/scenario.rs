@@ -95,8 +95,11 @@ impl Simulation {
         match order {
             Order::Stop(node) if self.worker.is_live(node) => {
                 apply(self, order);
-                if loses_power {
-                    self.disks.borrow_mut().fail_power(node);
+                if loses_power && self.disks.borrow_mut().fail_power(node) {
+                    self.worker.warn_of_threshold(
+                        "a power failure spared unsynced data, because it can only undo the last 1,024 \
+                         writes to a file, and the last 64 name changes that replaced up to 4 MiB",
+                    );
                 }
                 let (at, disk) = (nanoseconds(self.now()), self.disks.borrow().get(node));
                 for loss in &disk.map_or(Vec::new(), |disk| disk.take_losses()) {

@@ -10,6 +10,7 @@ use std::cmp::Reverse;
 use std::rc::{Rc, Weak};
 
 use splay_drivers::driver::Transport;
+use splay_model::departure::Departure;
 
 use super::guard;
 use super::object::{Sock, SocketLibrary};
@@ -63,8 +64,17 @@ pub(super) fn make_room(cx: &Ctx, stack: Stack, transport: Transport) {
     }
     let library = cx.extension::<SocketLibrary>();
     let count = guard::open_sockets(cx, transport);
-    if count >= MANY_SOCKETS.max(2 * library.dropped.survivors.get()) || !guard::has_room(cx, transport) {
+    let has_room = guard::has_room(cx, transport);
+    if count >= MANY_SOCKETS.max(2 * library.dropped.survivors.get()) || !has_room {
         stack.collect_garbage();
+        if has_room && library.dropped.sockets.borrow().iter().any(|sock| !sock.closed.get()) {
+            cx.depart("dropped sockets", || {
+                Departure::threshold(format!(
+                    "an instance reached {MANY_SOCKETS} sockets, so SPLAY closed those that the program had \
+                     dropped, which their peers can notice; close each socket when you're done with it"
+                ))
+            });
+        }
         close_dropped_sockets(cx);
         library.dropped.survivors.set(guard::open_sockets(cx, transport));
     }

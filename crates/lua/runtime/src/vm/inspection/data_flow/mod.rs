@@ -205,6 +205,8 @@ pub struct DataFlow {
     pub effects: Vec<Effect>,
     /// The names of the program's files, for [`SourceLine`].
     pub files: Vec<String>,
+    /// The time since 1970 at which the run became too long to follow.
+    pub abandoned_at: Option<Duration>,
 }
 
 #[derive(Default)]
@@ -336,6 +338,9 @@ impl Tracer {
         self.instructions = self.instructions.saturating_add(1);
         let Some(memory) = self.memories.get_mut(&cx.number) else { return true };
         let code = memory.code_of(frame.function());
+        if self.instructions > MAX_INSTRUCTIONS {
+            self.flow.abandoned_at.get_or_insert_with(|| cx.driver().wall());
+        }
         // LuaJIT's compiler must see the instructions that this hook takes from it.
         if self.instructions > MAX_INSTRUCTIONS || code == Code::Program && frame.text() == Some(b"jit") {
             memory.last = None;
