@@ -31,7 +31,7 @@ function G.require(name)
       local searcher = core.package().loaders[i]
       if not searcher then
         loader = core.shipped(name, is_default)
-          or error("module '" .. name .. core.not_found(name) .. tried, 2)
+          or error("module '" .. name .. core.not_found(name, tried), 2)
       elseif is_default then
         loader = searcher(name, true)
       else

@@ -246,7 +246,7 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
         return Err(format!("app `{}`: not a path in the job's folder", setup.app));
     }
     let file = setup.files.join(app);
-    splay_files::lua_files::start();
+    splay_files::code::start();
     let mut sent = SentFiles::default();
     // The names that programs use begin in their own folder.
     for folder in [app.parent().unwrap_or(Path::new("")), Path::new("")] {

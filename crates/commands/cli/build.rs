@@ -6,7 +6,7 @@ use std::process::Command;
 use std::{env, fs};
 
 /// Functions of the C library that have a hook.
-const HOOKED: [&str; 18] = [
+const HOOKED: [&str; 19] = [
     "open",
     "open64",
     "__open_2",
@@ -25,6 +25,7 @@ const HOOKED: [&str; 18] = [
     "remove",
     "system",
     "popen",
+    "pclose",
 ];
 
 fn main() {

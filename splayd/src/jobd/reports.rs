@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
-use splay_files::lua_files::{self, LoadedFile, Origin};
+use splay_files::code::{self, LoadedFile, Origin};
 use splay_model::Limits;
 use splay_model::departure::{Cause, Departure};
 use splay_model::message_kind::CountsByKind;
@@ -187,10 +187,10 @@ impl ReportWriter {
 
     /// The results of a job keep the modules that it has loaded, out of all that were sent.
     fn add_loaded_modules(&mut self) {
-        if lua_files::count() == self.loaded.len() {
+        if code::count() == self.loaded.len() {
             return;
         }
-        for LoadedFile { origin, module, .. } in lua_files::loaded() {
+        for LoadedFile { origin, module, .. } in code::loaded() {
             if self.loaded.insert(origin)
                 && let Some(module) = module
             {

@@ -1,5 +1,5 @@
 //! Stands in for the functions of the C library that use a file or an environment variable by its name, and passes the name to
-//! [`splay_files::opened_files`] and [`splay_files::snapshot`]. LuaJIT, the runtime, C modules and `ffi` all call these
+//! [`splay_files`]. LuaJIT, the runtime, C modules and `ffi` all call these
 //! functions. `build.rs` gives each hook the names of the functions that it replaces.
 
 use std::borrow::Cow;
@@ -9,8 +9,7 @@ use std::path::Path;
 use std::sync::{LazyLock, Once};
 
 use libc::{AT_FDCWD, FILE, mode_t};
-use splay_files::opened_files::{self, Use};
-use splay_files::snapshot;
+use splay_files::{Use, shell, snapshot, uses};
 use splay_reporters::warnings::warn;
 use splay_runtime::c_modules;
 use splay_runtime::host::InstanceMode;
@@ -73,7 +72,7 @@ unsafe fn note_and_redirect(
         return Name::Given(name);
     }
     let place = redirect(path);
-    opened_files::note(path, file_use);
+    uses::note(path, file_use);
     match place {
         Cow::Borrowed(_) => Name::Given(name),
         Cow::Owned(path) => {
@@ -89,7 +88,7 @@ unsafe fn note_and_redirect(
 unsafe fn note_command(command: *const c_char) -> Name {
     // SAFETY: as promised by the caller.
     let text = unsafe { bytes(command) };
-    opened_files::note_command(text);
+    shell::begin_command(text);
     let adapted = Ctx::with_running(|cx| cx.disk()?.own_folder.as_ref()?.adapt_command(text));
     let Some(adapted) = adapted.flatten().filter(|_| !command.is_null()) else { return Name::Given(command) };
     if let Some(file) = adapted.stale {
@@ -102,6 +101,16 @@ unsafe fn note_command(command: *const c_char) -> Name {
         });
     }
     Name::Replaced(CString::new(adapted.text).expect("its parts are C strings"))
+}
+
+/// Notes that a shell command has exited, and leaves its `errno` for the caller.
+fn end_command() {
+    // SAFETY: each thread has its own `errno`.
+    unsafe {
+        let errno = *libc::__errno_location();
+        shell::end_command();
+        *libc::__errno_location() = errno;
+    }
 }
 
 fn use_of_mode(mode: &[u8]) -> Use {
@@ -141,7 +150,7 @@ unsafe extern "C" fn splay_openat(folder: c_int, name: *const c_char, flags: c_i
                 if file_use != Use::Read {
                     snapshot::note_write(&path);
                 }
-                opened_files::note(&path, file_use);
+                uses::note(&path, file_use);
             }
             Name::Given(name)
         };
@@ -153,7 +162,7 @@ unsafe extern "C" fn splay_openat(folder: c_int, name: *const c_char, flags: c_i
 unsafe extern "C" fn splay_opendir(name: *const c_char) -> *mut libc::DIR {
     // SAFETY: the argument is that of `opendir`.
     unsafe {
-        opened_files::note_listing(Path::new(OsStr::from_bytes(bytes(name))));
+        uses::note_listing(Path::new(OsStr::from_bytes(bytes(name))));
         call_original!(c"opendir", unsafe extern "C" fn(*const c_char) -> *mut libc::DIR, name)
     }
 }
@@ -216,7 +225,9 @@ unsafe extern "C" fn splay_system(command: *const c_char) -> c_int {
     unsafe {
         let prepared = note_command(command);
         let command = prepared.as_ptr();
-        call_original!(c"system", unsafe extern "C" fn(*const c_char) -> c_int, command)
+        let status = call_original!(c"system", unsafe extern "C" fn(*const c_char) -> c_int, command);
+        end_command();
+        status
     }
 }
 
@@ -234,9 +245,18 @@ unsafe extern "C" fn splay_popen(command: *const c_char, mode: *const c_char) ->
         );
         if pipe.is_null() {
             check_failure();
+            end_command();
         }
         pipe
     }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn splay_pclose(pipe: *mut FILE) -> c_int {
+    // SAFETY: the argument is that of `pclose`.
+    let status = unsafe { call_original!(c"pclose", unsafe extern "C" fn(*mut FILE) -> c_int, pipe) };
+    end_command();
+    status
 }
 
 /// Gets only the calls of this program: `dlopen` searches the folders of its caller, so libraries must call it directly.
@@ -280,7 +300,7 @@ unsafe extern "C" fn __wrap_getenv(name: *const c_char) -> *const c_char {
     // SAFETY: the argument is that of `getenv`, which returns null or a C string.
     unsafe {
         let value = __real_getenv(name);
-        opened_files::note_variable(bytes(name), (!value.is_null()).then(|| bytes(value)));
+        uses::note_variable(bytes(name), (!value.is_null()).then(|| bytes(value)));
         value
     }
 }

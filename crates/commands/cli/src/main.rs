@@ -25,13 +25,13 @@ fn main() -> ExitCode {
         pool::take_child_mark()
     };
     splay_drivers::real::raise_descriptor_limit();
-    splay_files::lua_files::start();
+    splay_files::code::start();
     splay_files::mirror::start_if_requested();
     // If an instance were the first to read the variable, it would count as an input of the run.
     splay_model::invariants::are_checked();
     splay_services::init();
     splay_runtime::registry::ship_modules(shipped::module);
-    snapshot::provide_bundled(shipped::file);
+    splay_files::bundled::provide(shipped::file);
     diagnostics::start();
     let status = command::parse()
         .and_then(|cli| command::execute(cli, is_child))

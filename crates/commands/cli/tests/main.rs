@@ -14,6 +14,7 @@ mod descriptors;
 mod doc;
 mod documents;
 mod endings;
+mod error_names;
 mod etcd;
 mod evidence;
 mod experiment;

@@ -1,6 +1,10 @@
 //! A command reads one version of each file, and programs see the same paths on every machine.
 
+use rustix::process::Signal;
+use splay_model::seed::SplitMix64;
+
 use crate::support::experiment::{column, experiment, says};
+use crate::support::testbed::inside;
 use crate::support::{Outcome, Workspace, eventually};
 
 /// Lua code that waits until [`with_edits`] has saved its edits. Only the first run has to wait.
@@ -144,6 +148,140 @@ fn a_program_sees_its_own_writes_and_those_of_its_shell_commands() {
     assert!(!outcome.err.contains("changed"), "{outcome:#?}");
 }
 
+/// Commands that put other content at `data/now.txt`. Most leave the times of that content alone.
+const REPLACEMENTS: [&str; 8] = [
+    "ln -sf ../old/N/now.txt data/now.txt",
+    "ln -f old/N/now.txt data/now.txt",
+    "rm -f data/now.txt; cp -p old/N/now.txt data",
+    "rm -f data/now.txt",
+    "mv data gone-N; mv old/N data",
+    "mv data gone-N; ln -s old/N data",
+    "echo N >data/now.txt; touch -r app.lua data/now.txt",
+    "true",
+];
+
+/// The reference is `splay lua`, which has no snapshot.
+#[test]
+#[ignore = "full tier: slow"]
+fn a_program_sees_whatever_its_shell_commands_put_in_place() {
+    const STEPS: u64 = 6;
+    for seed in 1..=20 {
+        let mut random = SplitMix64::new(seed);
+        let mut program = "local seen = {}
+            local function read() local file = io.open 'data/now.txt' seen[#seen + 1] = file and file:read() or '-' end\n"
+            .to_owned();
+        let workspaces = [Workspace::new(), Workspace::new()];
+        for step in 0..STEPS {
+            let command = REPLACEMENTS[random.next_u64() as usize % REPLACEMENTS.len()];
+            for workspace in &workspaces {
+                std::fs::create_dir_all(workspace.path().join(format!("old/{step}"))).unwrap();
+                workspace.write(&format!("old/{step}/now.txt"), &format!("old {step}"));
+                workspace.write(&format!("{step}.sh"), &command.replace('N', &step.to_string()));
+            }
+            // Half of the programs read the file before their first command.
+            if step == 0 && seed % 2 == 0 {
+                program.push_str("read()\n");
+            }
+            let call =
+                ["os.execute('sh N.sh')", "io.popen('sh N.sh'):close()"][random.next_u64() as usize % 2];
+            program.push_str(&format!("{} read()\n", call.replace('N', &step.to_string())));
+        }
+        program.push_str("print(table.concat(seen, ', '))");
+        for workspace in &workspaces {
+            std::fs::create_dir(workspace.path().join("data")).unwrap();
+            workspace.write("data/now.txt", "first");
+            workspace.write("app.lua", &program);
+        }
+        let expected = splay(&workspaces[0], "lua app.lua").ended(0).out;
+        let simulated = splay(&workspaces[1], "sim app.lua").ended(0);
+        assert_eq!(simulated.lines(), [expected.trim_end()], "seed {seed}");
+    }
+}
+
+#[test]
+fn a_run_sees_the_work_that_its_command_has_left_to_an_earlier_run() {
+    for call in ["os.execute 'sh make.sh'", "io.popen 'sh make.sh':close()"] {
+        // The first run doesn't read the result, and the later ones' command has nothing to do.
+        let workspace = Workspace::with(&format!(
+            "local is_first = io.open('now.txt'):read() and io.popen('ls made 2>&-'):read '*a' == ''
+             {call}
+             print(is_first or io.open('now.txt'):read())"
+        ));
+        workspace.write("now.txt", "light");
+        workspace.write("heavy.txt", "heavy");
+        workspace.write("make.sh", "[ -e made ] || ln -sf heavy.txt now.txt; touch made");
+        with_edits(&workspace, "sim app.lua --seeds 1-3", &[]).ended(0);
+        assert_eq!(last_lines(&workspace), ["true", "heavy", "heavy"]);
+    }
+}
+
+#[test]
+fn a_module_is_the_work_of_a_command_that_names_it() {
+    for (command, loaded) in [("cp new.lua part.lua", "2"), ("sh make.sh", "1")] {
+        let workspace = Workspace::with(&format!("os.execute '{command}' print((require 'part'))"));
+        workspace.write("part.lua", "return 1");
+        workspace.write("new.lua", "return 2");
+        workspace.write("make.sh", "cp new.lua part.lua");
+        let outcome = splay(&workspace, "sim app.lua").ended(0);
+        assert_eq!(outcome.lines(), [loaded]);
+        says(&outcome, "warning: part.lua changed");
+    }
+}
+
+#[test]
+fn a_sweep_keeps_the_runs_that_switch_a_link() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         os.execute('sh switch.sh ' .. arg[1])
+         events.run(function() require 'splay.measure'('weight', tonumber(io.open('now.txt'):read())) end)",
+    );
+    workspace.write("light", "1");
+    workspace.write("heavy", "9");
+    workspace.write("switch.sh", "ln -sf ${1#*=} now.txt");
+    workspace.write(
+        "e.toml",
+        "app = 'app.lua'\ninstances = 1\nseeds = '1-2'\n[arguments]\nload = ['light', 'heavy']\n",
+    );
+    experiment(&workspace, &["run", "e.toml", "-j", "1"]).ended(0);
+    assert_eq!(column(&workspace, "load"), ["light", "heavy", "light", "heavy"]);
+    assert_eq!(column(&workspace, "weight"), ["1", "9", "1", "9"]);
+}
+
+#[test]
+fn a_recording_contains_a_file_that_a_command_named_first() {
+    let workspace = Workspace::with("os.execute 'test -e data.txt' print(io.open('data.txt'):read())");
+    workspace.write("data.txt", "7");
+    splay(&workspace, "sim app.lua --record r.rec").ended(0);
+    std::fs::remove_file(workspace.path().join("data.txt")).unwrap();
+    says(&splay(&workspace, "replay r.rec").ended(0), "as recorded");
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn all_jobs_of_a_sweep_get_the_same_files() {
+    let workspace = Workspace::new();
+    let sums = [("data/edited", "read 'edited'", "1"), ("data", "read 'edited' + read 'deep/removed'", "11")];
+    for (sent, expression, sum) in sums {
+        let program = format!(
+            "require 'splay.base'
+             local function read(name) return tonumber(io.open('data/' .. name):read()) end
+             events.run(function() require 'splay.measure'('sum', {expression}) events.exit() end)"
+        );
+        workspace.write("app.lua", &program);
+        workspace.write(
+            "e.toml",
+            &format!("app = 'app.lua'\nengine = 'testbed'\ninstances = 1\nseeds = '1-3'\nfile = '{sent}'\n"),
+        );
+        let script = "rm -rf runs data; mkdir -p data/deep; echo 1 >data/edited; echo 10 >data/deep/removed
+            splay experiment run e.toml -j 1 & sweep=$!
+            until splay jobs | grep -qE 'running|ended'; do kill -0 $sweep; sleep 0.02; done
+            echo 2 >data/edited; rm -r data/deep
+            wait $sweep";
+        says(&inside(&workspace, 1, script).ended(0), "data/edited changed during the sweep");
+        assert_eq!(column(&workspace, "sum"), [sum; 3]);
+    }
+}
+
 #[test]
 fn a_run_says_when_it_has_read_two_versions() {
     let workspace = Workspace::with("print(io.open('data.txt'):read()) os.execute 'sh update.sh'");
@@ -196,6 +334,34 @@ fn a_command_removes_its_snapshot() {
         command.env("TMPDIR", temporary.path());
         Outcome::of(command).ended(0);
         assert_eq!(std::fs::read_dir(temporary.path()).unwrap().count(), 0, "{line}");
+    }
+}
+
+#[test]
+fn a_hangup_leaves_no_copies() {
+    let program = "require 'splay.base'
+        require 'splay.check'.always('true', function() return true end)
+        os.execute 'touch begun'
+        events.run(function() while true do events.sleep(0.001) end end)";
+    let lines = [
+        "sim app.lua --for 1000h",
+        "sim app.lua --for 1000h --seeds 1-2",
+        "hunt app.lua -n 1 --for 1000h",
+        "run app.lua",
+    ];
+    for line in lines {
+        let workspace = Workspace::with(program);
+        let running = workspace.start(&line.split(' ').collect::<Vec<_>>());
+        let prefix = format!("splay-files-{}-", running.child.id());
+        let has_copies = || {
+            let mut entries = std::fs::read_dir(std::env::temp_dir()).unwrap().flatten();
+            entries.any(|entry| entry.file_name().to_string_lossy().starts_with(&prefix))
+        };
+        eventually("the program starts", || workspace.path().join("begun").exists());
+        assert!(has_copies(), "{line}");
+        running.signal(Signal::HUP);
+        let outcome = running.wait();
+        assert!(outcome.status != Some(0) && !has_copies(), "{line}: {outcome:#?}");
     }
 }
 

@@ -12,7 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use splay_files::lua_files::{self, RenamedModules};
+use splay_files::code::{self, RenamedModules};
+use splay_files::paths::plain;
 use splay_runtime::requires::{module_files, required};
 
 use crate::program_files::{folder_of, own_layers};
@@ -50,7 +51,7 @@ pub fn use_helpers_of_their_release(app: &Path) -> Vec<String> {
             ));
         }
     }
-    lua_files::rename_modules(renamed);
+    code::rename_modules(renamed);
     notes
 }
 
@@ -89,7 +90,7 @@ impl OldHelpers<'_> {
             }
             let old_name = released::module_name(self.version, &module);
             let old_file = shipped::path_of(&module_files(&old_name)[0]);
-            renamed.entry(snapshot::plain(file).to_owned()).or_default().insert(module, old_name);
+            renamed.entry(plain(file).to_owned()).or_default().insert(module, old_name);
             if self.used.insert(candidates[0].clone()) {
                 self.rename_in(&old_file, helper, renamed);
             }

@@ -1,4 +1,4 @@
-//! Handles Ctrl-C and SIGTERM.
+//! Handles Ctrl-C, SIGTERM and hangups.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -30,19 +30,11 @@ impl Interrupt {
     /// Handles signals on an OS thread of its own. The first signal stops the computation. If the process still runs
     /// after `STOP_TIMEOUT`, because native code computes, `conclude` is called repeatedly: it writes the results
     /// and exits, if it can. A second signal ends the process at once.
-    pub fn listen(conclude: impl FnMut() + Send + 'static) -> Result<Interrupt, Failure> {
-        Interrupt::listen_to(&[SIGINT, SIGTERM], conclude)
-    }
-
-    /// As [`Interrupt::listen`]. A closed terminal is an interrupt too, except under `nohup`.
-    pub fn listen_with_hangup(conclude: impl FnMut() + Send + 'static) -> Result<Interrupt, Failure> {
-        if is_ignored(SIGHUP) {
-            return Interrupt::listen(conclude);
-        }
-        Interrupt::listen_to(&[SIGINT, SIGTERM, SIGHUP], conclude)
-    }
-
-    fn listen_to(signals: &[i32], mut conclude: impl FnMut() + Send + 'static) -> Result<Interrupt, Failure> {
+    ///
+    /// A closed terminal is an interrupt too, except under `nohup`.
+    pub fn listen(mut conclude: impl FnMut() + Send + 'static) -> Result<Interrupt, Failure> {
+        let signals: &[i32] =
+            if is_ignored(SIGHUP) { &[SIGINT, SIGTERM] } else { &[SIGINT, SIGTERM, SIGHUP] };
         let failed = Failure::system("handle signals");
         let listening = Interrupt::default();
         let interrupt = listening.clone();

@@ -1,11 +1,12 @@
-//! Passes the list of [`splay_files::opened_files`] from a child process to its parent, as a JSON file.
+//! Passes a run's [inputs](uses::inputs) from a child process to its parent, as a JSON file.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
-use splay_files::opened_files;
-pub use splay_files::opened_files::{Inputs, Listing, OpenedFile, Stamp, Variables, fingerprint};
+pub use splay_files::Stamp;
+use splay_files::uses;
+pub use splay_files::uses::{Inputs, Variables, fingerprint};
 
 use crate::failure::Failure;
 
@@ -33,7 +34,7 @@ pub unsafe fn start_if_requested() {
     // SAFETY: as promised by the caller.
     unsafe { std::env::remove_var(VARIABLE) };
     set_destination(file.into());
-    opened_files::start();
+    uses::start();
 }
 
 /// Sets the file for the list. A fork has its own.
@@ -44,6 +45,6 @@ pub fn set_destination(file: PathBuf) {
 /// Writes the list, if it was requested.
 pub fn write() -> Result<(), Failure> {
     let Some(path) = DESTINATION.lock().unwrap_or_else(PoisonError::into_inner).take() else { return Ok(()) };
-    let text = serde_json::to_vec(&opened_files::inputs()).expect("plain data always has a JSON form");
+    let text = serde_json::to_vec(&uses::inputs()).expect("plain data always has a JSON form");
     std::fs::write(&path, text).map_err(|source| Failure::Write { path, source })
 }

@@ -6,7 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use splay_files::{lua_files, opened_files};
+pub use splay_files::paths::folder_of;
+use splay_files::{code, snapshot, uses};
 pub use splay_runtime::requires::module_files;
 use splay_runtime::requires::required;
 
@@ -58,14 +59,14 @@ impl ProgramFiles {
                 {
                     continue;
                 }
-                let own = candidates.iter().find(|file| lua_files::exists(&folder.join(file)));
+                let own = candidates.iter().find(|file| code::exists(&folder.join(file)));
                 for missing in candidates.iter().take_while(|file| Some(*file) != own) {
-                    opened_files::note_for_job(&folder.join(missing));
+                    uses::note_for_job(&folder.join(missing));
                 }
                 let path = folder.join(own.unwrap_or(&candidates[0]));
                 let bytes = match own {
-                    Some(_) => lua_files::load(&path, Some(&module)).map(Some),
-                    None => lua_files::load_shipped(&module, shipped::module(&module)),
+                    Some(_) => code::load(&path, Some(&module)).map(Some),
+                    None => code::load_shipped(&module, shipped::module(&module)),
                 };
                 if let Some(bytes) = bytes.map_err(|source| Failure::Read { path, source })? {
                     to_read.push(required(&bytes));
@@ -77,25 +78,23 @@ impl ProgramFiles {
     }
 }
 
-/// The folder of a program, as `require` writes it.
-pub fn folder_of(program: &Path) -> &Path {
-    program.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
 /// The modules in a folder that are layers. Other files stay on the user's machine, because a job can be public.
 pub fn own_layers(folder: &Path) -> Vec<String> {
     let name_of_layer = |file: PathBuf| {
-        let name = file.file_name()?.to_str()?.strip_suffix(".lua").filter(|_| file.is_file())?;
-        let modules = required(&std::fs::read(&file).ok()?).names;
+        let name = file.file_name()?.to_str()?.strip_suffix(".lua")?;
+        let place = snapshot::locate(&file);
+        if !place.is_file() {
+            return None;
+        }
+        let modules = required(&std::fs::read(place).ok()?).names;
         modules.iter().any(|module| module == LAYER_LIBRARY).then(|| name.to_owned())
     };
-    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
-    entries.filter_map(|entry| name_of_layer(entry.path())).collect()
+    snapshot::list_folder(folder).into_iter().flatten().filter_map(name_of_layer).collect()
 }
 
 /// Reads the main file of a program, in the version that this process runs.
 pub fn read_program(path: &Path) -> Result<Vec<u8>, Failure> {
-    lua_files::load(path, None).map_err(|source| Failure::Read { path: path.to_owned(), source })
+    code::load(path, None).map_err(|source| Failure::Read { path: path.to_owned(), source })
 }
 
 pub fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
@@ -114,6 +113,25 @@ pub fn files_below(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     }
     files.sort();
     Ok(files)
+}
+
+/// Like [`files_below`], for the user's data: all runs of a sweep get the files that a folder had when it was first listed.
+pub fn data_files_below(path: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let entries = match snapshot::list_folder(path) {
+        Ok(entries) => entries,
+        Err(_) if !path.is_dir() => return Ok(vec![path.to_owned()]),
+        Err(source) => return Err(Failure::Folder { path: path.to_owned(), source }),
+    };
+    let mut files = Vec::new();
+    for entry in entries {
+        files.extend(data_files_below(&entry)?);
+    }
+    Ok(files)
+}
+
+/// Reads one of the user's data files, in the version that the command's runs get.
+pub fn read_data(path: &Path) -> Result<Vec<u8>, Failure> {
+    snapshot::read_data(path).map_err(|source| Failure::Read { path: path.to_owned(), source })
 }
 
 #[cfg(test)]

@@ -14,7 +14,8 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
-use splay_files::snapshot::BUNDLED;
+pub use splay_files::bundled::path_in_apps;
+use splay_files::bundled::{self, BUNDLED};
 use splay_model::similarity::most_similar;
 use splay_runtime::registry::{bundled_file, bundled_files, bundled_module};
 use splay_runtime::requires::{module_files, required};
@@ -255,12 +256,6 @@ pub fn without_folder(text: String) -> String {
     text.replace(&format!("{BUNDLED}/"), "")
 }
 
-/// The path in apps/ of a bundled file, or of its copy in the cache. `None` for any other file.
-pub fn path_in_apps(path: &Path) -> Option<&str> {
-    let in_cache = || path.strip_prefix(FOLDER.get()?.as_ref().ok()?).ok();
-    path.strip_prefix(BUNDLED).ok().or_else(in_cache)?.to_str()
-}
-
 fn shipped_name(path: &Path) -> Option<&'static str> {
     let name = path_in_apps(path)?.strip_suffix(".lua")?;
     find(name).map(|application| application.name)
@@ -278,7 +273,10 @@ fn folder() -> Result<&'static Path, String> {
         for parent in caches.into_iter().chain([temporary]) {
             let folder = parent.join(format!("applications-{:016x}", digest(bundled_files())));
             match store(&folder) {
-                Ok(()) => return Ok(folder),
+                Ok(()) => {
+                    bundled::note_copy(&folder);
+                    return Ok(folder);
+                }
                 Err(error) => last = format!("cannot write {}: {error}", folder.display()),
             }
         }

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use splay_files::saved::FileError;
 pub use splay_files::snapshot::*;
 
 use crate::failure::{Failure, print_status};
@@ -62,6 +63,11 @@ pub fn report_changes() -> Result<(), Failure> {
                 "warning: {} changed after the program had started a shell command, so it read more than one version",
                 path.display()
             )),
+            Change::Withheld => print_status(&format!(
+                "warning: {} changed while this command ran, and the results are for the earlier version; if the program's shell \
+                 command writes this module, name the file in that command, or load it with dofile",
+                path.display()
+            )),
             Change::Uncopied => {
                 let text = "it changed while this command ran, and was too large to copy, so the results may mix two versions";
                 outcome = Err(Failure::Read { path, source: std::io::Error::other(text) });
@@ -69,4 +75,13 @@ pub fn report_changes() -> Result<(), Failure> {
         }
     }
     outcome
+}
+
+impl From<FileError> for Failure {
+    fn from(error: FileError) -> Failure {
+        match error {
+            FileError::Read { path, source } => Failure::Read { path, source },
+            FileError::Write { path, source } => Failure::Write { path, source },
+        }
+    }
 }

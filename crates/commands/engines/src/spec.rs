@@ -178,12 +178,16 @@ impl<E: Engine> RunSpec<E> {
         E::command_line(self)
     }
 
-    /// Reads and compiles the main file.
+    /// Reads and compiles the main file, for a run in this process.
     pub fn load_program(&self) -> Result<Program, Failure> {
-        Ok(match &self.program_name {
+        let program = match &self.program_name {
             Some(name) => Program::load_as(&self.common.app, name)?,
             None => Program::load(&self.common.app)?,
-        })
+        };
+        // A run in a folder that has been removed can only use absolute paths.
+        let working_folder = self.working_directory.as_deref().unwrap_or(Path::new("/"));
+        splay_runtime::vm::error_names::use_folder_of(&program, working_folder);
+        Ok(program)
     }
 
     /// The scripts, the schedule and the topology. Inline rules and generated topologies are among them, though they name no file.

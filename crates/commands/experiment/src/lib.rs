@@ -37,7 +37,6 @@ mod preflight;
 mod program;
 mod progress;
 mod provenance;
-mod read_files;
 mod record;
 mod reference;
 mod report;

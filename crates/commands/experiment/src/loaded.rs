@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 use splay_common::failure::Failure;
-use splay_common::program_files::{ProgramFiles, files_below, read_file};
+use splay_common::program_files::{ProgramFiles, data_files_below, read_data, read_file};
 use splay_common::shipped;
 use splay_engines::input::traces;
 use splay_model::script::Script;
@@ -271,9 +271,13 @@ fn find(file: &Path) -> Result<(PathBuf, String), Failure> {
 fn checksums(folder: &Path) -> Result<Vec<u8>, Failure> {
     let line = |path: PathBuf| {
         let name = path.strip_prefix(folder).unwrap_or(&path).display();
-        Ok(format!("{}  {name}\n", hex::encode(Sha256::digest(read_file(&path)?))))
+        Ok(format!("{}  {name}\n", hex::encode(Sha256::digest(read_data(&path)?))))
     };
-    files_below(folder)?.into_iter().map(line).collect::<Result<String, Failure>>().map(String::into_bytes)
+    data_files_below(folder)?
+        .into_iter()
+        .map(line)
+        .collect::<Result<String, Failure>>()
+        .map(String::into_bytes)
 }
 
 /// Keeps every file that an option names, and scripts of churn and faults that stand in the experiment's file,
@@ -312,7 +316,8 @@ fn keep_input(
     let is_script = ["churn", "faults"].contains(&option);
     let file = experiment.with_file_name(&level.value);
     let (content, ending, file) = if file.is_file() {
-        let content = std::fs::read(&file).map_err(|source| Failure::Read { path: file.clone(), source })?;
+        // A job reads this file again, under its own name, and must get the version that identifies its run.
+        let content = if option == SENT_FILE { read_data(&file)? } else { read_file(&file)? };
         let ending = file.extension().map(|ending| ending.to_string_lossy().into_owned());
         (content, ending, Some(PathBuf::from(&level.value)))
     } else if option == SENT_FILE && file.is_dir() {

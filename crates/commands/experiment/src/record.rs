@@ -14,7 +14,9 @@ use splay_common::program_files::{folder_of, read_file};
 use splay_common::shipped;
 use splay_engines::report::loaded_program::{self, program_hash, sha256};
 use splay_engines::sim::{SIMULATION, SimulationFile};
+use splay_files::staleness::ReadFiles;
 pub use splay_machines::ERRORS;
+use splay_machines::OPENED_FILES;
 use splay_reporters::results::read_after_exit;
 use splay_reporters::run_state::first_line;
 use splay_reporters::summary::{SUMMARY, Summary};
@@ -26,7 +28,6 @@ use crate::loaded::Loaded;
 use crate::plan::PlannedRun;
 use crate::program::file_name;
 use crate::provenance::RELEASE;
-use crate::read_files::{OPENED_FILES, ReadFiles};
 use crate::row::{DEFINITIONS, RunRecord};
 use crate::{metrics, parts};
 
@@ -108,7 +109,7 @@ pub fn store_run(
     };
     let inputs = opened_files::read(&folder.join(OPENED_FILES));
     let mut record = RunRecord {
-        read_files: ReadFiles::collect(folder, &run.app, &loaded.store.working_folder),
+        read_files: ReadFiles::collect(inputs.files, folder, &run.app, &loaded.store.working_folder),
         variables: inputs.variables,
         is_spoiled,
         real_seconds: time.as_secs_f64(),

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use splay_common::opened_files::Variables;
+use splay_files::staleness::ReadFiles;
 use splay_report::checks::Checks;
 
 use crate::engine::Engine;
-use crate::read_files::ReadFiles;
 
 /// The row of a run, kept as `run.json` in its folder.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

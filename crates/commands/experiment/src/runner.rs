@@ -22,6 +22,7 @@ use splay_drivers::system::memory::available_memory;
 use splay_engines::sim::fork::adopt_orphans;
 use splay_engines::sim::prefix::{ForkAnswer, ForkRequest};
 use splay_engines::sim::task::SimTask;
+use splay_machines::OPENED_FILES;
 use splay_machines::RemoteEvent;
 use splay_model::quantity::counted;
 
@@ -34,7 +35,6 @@ use crate::loaded::Loaded;
 use crate::location::Location;
 use crate::plan::PlannedRun;
 use crate::progress::Progress;
-use crate::read_files::OPENED_FILES;
 use crate::record::{ERRORS, Finished, RESULTS, store_lost_run, store_run};
 use crate::row::RunRecord;
 use crate::scheduler::{Action, Event, Limits, Process, Scheduler};
@@ -73,7 +73,7 @@ impl Signals {
     pub fn listen() -> Result<Signals, Failure> {
         let has_runs = Arc::<AtomicBool>::default();
         let watched = has_runs.clone();
-        let interrupt = Interrupt::listen_with_hangup(move || {
+        let interrupt = Interrupt::listen(move || {
             if !watched.load(Ordering::SeqCst) {
                 std::process::exit(STATUS_INTERRUPTED.into());
             }
@@ -148,7 +148,7 @@ impl Runner<'_> {
 
     /// The command of a run's process on this machine.
     fn command(&self, folder: &Path) -> Result<Command, Failure> {
-        self.loaded.store.working_folder.command(folder)
+        self.loaded.store.command(folder)
     }
 
     /// Executes runs that have the same engine.

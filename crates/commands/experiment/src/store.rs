@@ -3,15 +3,19 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use splay_common::failure::Failure;
+use splay_common::opened_files;
+use splay_common::pool::own_command;
+use splay_files::staleness::WorkingFolder;
+use splay_machines::OPENED_FILES;
 use splay_reporters::summary::Summary;
 
 use crate::metrics;
 use crate::plan::{Candidate, PlannedRun};
 use crate::provenance::Build;
-use crate::read_files::WorkingFolder;
 use crate::row::{DEFINITIONS, RunRecord};
 use crate::session::Session;
 
@@ -32,6 +36,16 @@ impl Store {
         let folder = runs.join("experiments").join(name);
         let (session, working_folder, build, versions) = Default::default();
         Store { folder, session, working_folder, build, versions }
+    }
+
+    /// The command of a process that runs in the working folder, and leaves the list of its inputs in `folder`.
+    pub fn command(&self, folder: &Path) -> Result<Command, Failure> {
+        let mut command = own_command()?;
+        opened_files::request(&mut command, &folder.join(OPENED_FILES));
+        if let Some(path) = &self.working_folder.path {
+            command.current_dir(path);
+        }
+        Ok(command)
     }
 
     /// Name of the experiment.

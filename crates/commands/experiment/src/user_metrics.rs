@@ -9,10 +9,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use splay_common::failure::Failure;
+use splay_common::opened_files;
 use splay_common::program_files::read_file;
+use splay_files::staleness::ReadFiles;
+use splay_machines::OPENED_FILES;
 
 use crate::metrics::{self, Sample};
-use crate::read_files::ReadFiles;
 use crate::row::{DEFINITIONS, RunRecord};
 use crate::store::Store;
 
@@ -135,11 +137,12 @@ pub fn add<'a>(
         lines.push(b'\n');
     }
     store.write(&input, &lines)?;
-    let mut command = store.working_folder.command(&folder)?;
+    let mut command = store.command(&folder)?;
     splay_common::snapshot::withhold_from(&mut command);
     let output = command.arg("lua").arg(&runner).arg(file).arg(&input).output();
     let output = output.map_err(Failure::system("start a process"))?;
-    let read_files = ReadFiles::collect(&folder, file, &store.working_folder);
+    let opened = opened_files::read(&folder.join(OPENED_FILES)).files;
+    let read_files = ReadFiles::collect(opened, &folder, file, &store.working_folder);
     // Made anew each time.
     let _ = std::fs::remove_dir_all(&folder);
     if !output.status.success() {

@@ -101,7 +101,7 @@ impl Loaded {
         let mut edited = BTreeSet::new();
         for (path, change) in snapshot::changed_files() {
             // In the other cases, the runs that were affected have their own warning or count as missing.
-            if change == Change::Hidden {
+            if matches!(change, Change::Hidden | Change::Withheld) {
                 edited.insert(snapshot::shown(&path));
             }
         }

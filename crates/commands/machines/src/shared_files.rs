@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use splay_common::failure::Failure;
 use splay_common::opened_files::Stamp;
 use splay_common::snapshot;
+use splay_files::paths::without_parents;
 
 use crate::messages::{FilePart, Order};
 
@@ -30,14 +31,7 @@ impl SharedFiles {
 
     /// The absolute path without `..`.
     fn absolute(&self, name: &Path) -> PathBuf {
-        let mut path = PathBuf::new();
-        for part in self.working_folder.join(name).components() {
-            match part {
-                Component::ParentDir => drop(path.pop()),
-                part => path.push(part),
-            }
-        }
-        path
+        without_parents(&self.working_folder.join(name))
     }
 
     fn is_shared(&self, path: &Path) -> bool {

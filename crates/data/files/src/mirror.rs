@@ -15,6 +15,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use rustix::fs::{Mode, OFlags};
 
 use crate::caller;
+use crate::paths::is_of_kernel;
 
 /// The environment variable with the agent's folder.
 pub const VARIABLE: &str = "SPLAY_AGENT";
@@ -24,9 +25,6 @@ const SOCKET: &str = "socket";
 pub const ABOUT_FILE: u8 = b'f';
 /// The program is about to start this command.
 pub const ABOUT_COMMAND: u8 = b'c';
-
-/// Files of the kernel are no inputs. The own folders of simulated instances are below /proc too.
-pub(crate) const KERNEL_FOLDERS: [&str; 3] = ["/proc", "/sys", "/dev"];
 
 static AGENT_FOLDER: OnceLock<PathBuf> = OnceLock::new();
 static ANSWERS: Mutex<BTreeMap<PathBuf, bool>> = Mutex::new(BTreeMap::new());
@@ -55,7 +53,7 @@ pub(crate) fn fetch(path: &Path) -> Cow<'_, Path> {
 
 fn find(path: &Path, may_ask: bool) -> Cow<'_, Path> {
     let Some(folder) = AGENT_FOLDER.get() else { return path.into() };
-    if path.starts_with(folder) || KERNEL_FOLDERS.iter().any(|folder| path.starts_with(folder)) {
+    if path.starts_with(folder) || is_of_kernel(path) {
         return path.into();
     }
     let is_mirrored = if may_ask {
@@ -72,7 +70,7 @@ fn find(path: &Path, may_ask: bool) -> Cow<'_, Path> {
 }
 
 /// Reports a shell command of the running instance. Other programs would not find the user's files.
-pub fn note_command(command: &[u8]) {
+pub(crate) fn note_command(command: &[u8]) {
     if let Some(folder) = AGENT_FOLDER.get().filter(|_| caller::is_instance()) {
         ask(folder, ABOUT_COMMAND, command);
     }

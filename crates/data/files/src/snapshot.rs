@@ -10,29 +10,22 @@
 //! * A replay [restores](restore) the files of a recording under their original paths.
 //! * The bundled applications appear in [`BUNDLED`], which is the same path on every machine.
 //!
-//! The snapshot hides only other people's edits. A program must still see its own changes (`own_changes`).
-
-mod own_changes;
-mod store;
+//! The snapshot hides only other people's edits. A program still sees its own writes, and those of its [shell](crate::shell) commands.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
-use crate::caller;
+use crate::bundled::{self, BUNDLED};
 use crate::file_state::{Stamp, Use};
-use crate::mirror::{self, KERNEL_FOLDERS};
-use own_changes::OwnChanges;
-pub use store::Content;
-use store::{Entry, Kind, Mark, Store};
-
-/// The folder in which programs see the files of apps/. It doesn't exist on any disk.
-pub const BUNDLED: &str = "/splay-bundled";
-
-/// Returns a bundled file by its path in apps/.
-pub type FindBundled = fn(&str) -> Option<&'static [u8]>;
+use crate::paths::is_of_kernel;
+use crate::record::{Record, with_file, with_record};
+pub use crate::store::Content;
+use crate::store::{Entry, Kind, Mark, Store};
+use crate::{caller, mirror};
 
 /// Which reads fix a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,27 +48,12 @@ enum Purpose {
     Data,
 }
 
-#[derive(Default)]
-struct Known {
-    /// The entries that this process has used or restored, by absolute path.
-    entries: BTreeMap<PathBuf, Entry>,
-    own_changes: OwnChanges,
-}
-
 static SCOPE: OnceLock<Scope> = OnceLock::new();
-static STORE: OnceLock<io::Result<Store>> = OnceLock::new();
-static FIND_BUNDLED: OnceLock<FindBundled> = OnceLock::new();
-static KNOWN: OnceLock<Mutex<Known>> = OnceLock::new();
 
-/// Makes the bundled files appear in [`BUNDLED`].
-pub fn provide_bundled(find: FindBundled) {
-    FIND_BUNDLED.get_or_init(|| find);
-}
-
-/// Begins the snapshot of a command. It's removed when this process exits.
+/// Begins the snapshot of a command. It's removed when this process ends.
 pub fn start(scope: Scope) -> io::Result<()> {
     if scope != Scope::Nothing {
-        store()?;
+        Store::share(None)?;
         SCOPE.get_or_init(|| scope);
     }
     Ok(())
@@ -83,52 +61,49 @@ pub fn start(scope: Scope) -> io::Result<()> {
 
 /// Makes this process use its parent's snapshot, which is in that process's [`folder`].
 pub fn join(folder: PathBuf) {
-    STORE.get_or_init(|| Ok(Store::open(folder)));
+    Store::share(Some(folder)).expect("joining creates nothing");
     SCOPE.get_or_init(|| Scope::Everything);
 }
 
 /// What a child process needs in order to [`join`]. `None`: the command fixes no files.
 pub fn folder() -> Option<&'static Path> {
-    shared_store().map(Store::folder)
+    Store::shared().map(Store::folder)
 }
 
 fn scope() -> Scope {
     SCOPE.get().copied().unwrap_or(Scope::Nothing)
 }
 
-fn store() -> io::Result<&'static Store> {
-    let store = STORE.get_or_init(Store::create_temporary).as_ref();
-    store.map_err(|error| io::Error::new(error.kind(), error.to_string()))
+/// Like [`with_file`], but skips the record if this process can't have another version of the file than the disk's.
+fn look_up<T>(path: &Path, query: impl FnOnce(&mut Record, &Path) -> Option<T>) -> Option<T> {
+    if Store::exists() || path.starts_with(BUNDLED) { with_file(path, query)? } else { None }
 }
 
-fn shared_store() -> Option<&'static Store> {
-    SCOPE.get().and(STORE.get())?.as_ref().ok()
-}
+impl Record {
+    /// A file's entry in this process, or else in the store.
+    fn entry(&self, key: &Path) -> Option<Entry> {
+        let own = self.files.get(key).and_then(|file| file.version.clone());
+        own.or_else(|| Store::shared()?.find(key))
+    }
 
-fn known() -> MutexGuard<'static, Known> {
-    KNOWN.get_or_init(Mutex::default).lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// The absolute path under which a file is stored. `None`: this process has no snapshot.
-fn key_of(path: &Path) -> Option<PathBuf> {
-    if STORE.get().is_some() || path.starts_with(BUNDLED) { std::path::absolute(path).ok() } else { None }
-}
-
-/// Such a path can only be in the snapshot as a part of the program, such as a main file that came from `/dev/stdin`.
-fn is_of_kernel(path: &Path) -> bool {
-    KERNEL_FOLDERS.iter().any(|folder| path.starts_with(folder))
-}
-
-fn bundled(path: &Path) -> Option<&'static [u8]> {
-    FIND_BUNDLED.get()?(path.strip_prefix(BUNDLED).ok()?.to_str()?)
-}
-
-impl Known {
+    /// Like [`Record::entry`], but remembers what it has found in the store.
     fn find(&mut self, key: &Path) -> Option<Entry> {
-        if !self.entries.contains_key(key) {
-            self.entries.insert(key.to_owned(), shared_store()?.find(key)?);
+        let entry = self.entry(key)?;
+        self.file(key).version.get_or_insert_with(|| entry.clone());
+        Some(entry)
+    }
+
+    /// See [`version`].
+    pub(crate) fn fixed_version(&self, key: &Path) -> Option<(Stamp, PathBuf)> {
+        let entry = self.entry(key)?;
+        let is_reread = self.files.get(key).is_some_and(|file| file.shell.is_reread);
+        match entry.kind {
+            Kind::Restored => Some((Stamp::of(&entry.content()), entry.content())),
+            Kind::Copied(stamp) if !is_reread && !Store::shared()?.has_mark(key, Mark::Written) => {
+                Some((stamp, entry.content()))
+            }
+            Kind::Copied(_) | Kind::Watched(_) => None,
         }
-        self.entries.get(key).cloned()
     }
 
     /// The entry that takes the place of the file at `on_disk`. `None`: the file itself is to be used.
@@ -140,14 +115,17 @@ impl Known {
         let entry = match self.find(key) {
             Some(entry) => entry,
             None if key.starts_with(BUNDLED) => {
-                let entry = store().ok()?.add_private(key, Content::Bytes(bundled(key)?)).ok()?;
-                self.entries.insert(key.to_owned(), entry.clone());
+                let entry =
+                    Store::get().ok()?.add_private(key, Content::Bytes(bundled::content(key)?)).ok()?;
+                self.file(key).version = Some(entry.clone());
                 entry
             }
             None if !is_in_scope || purpose == Purpose::Look || is_of_kernel(key) => return None,
-            None if self.own_changes.has_made(key, on_disk) => return None,
+            None if self.is_written_by_name(key) || self.is_output_of_commands(Stamp::of(on_disk)) => {
+                return None;
+            }
             None => {
-                shared_store()?.fix(key, on_disk);
+                Store::shared()?.fix(key, on_disk);
                 self.find(key)?
             }
         };
@@ -162,23 +140,22 @@ impl Known {
 
     /// Whether the copy of a file still counts. It does unless the command itself has changed the file since it had this stamp.
     fn is_still_fixed(&mut self, key: &Path, on_disk: &Path, stamp: Stamp, purpose: Purpose) -> bool {
-        let (now, Some(store)) = (Stamp::of(on_disk), shared_store()) else { return false };
-        if now == stamp && !self.own_changes.is_written_by_name(key) {
+        let (now, Some(store)) = (Stamp::of(on_disk), Store::shared()) else { return false };
+        if now == stamp && !self.is_written_by_name(key) {
             return stamp != Stamp::Missing;
         }
-        if self.own_changes.has_written(key) {
+        if self.has_written(key) {
             store.mark(key, Mark::Written);
         }
         if now == Stamp::Special || store.has_mark(key, Mark::Written) {
             return false;
         }
-        // Shell commands create data files and sometimes modules, but an existing module is far more likely to be edited by hand.
-        let is_kept_anyway = purpose == Purpose::Program && stamp != Stamp::Missing;
-        if is_kept_anyway || !self.own_changes.shell_may_have_changed(key, now) {
+        let is_module = purpose == Purpose::Program && stamp != Stamp::Missing;
+        if !self.is_changed_by_commands(key, now, is_module, store) {
             return true;
         }
         if purpose != Purpose::Look {
-            self.own_changes.note_reread(key);
+            self.file(key).shell.is_reread = true;
             store.mark(key, Mark::Reread);
         }
         false
@@ -192,7 +169,7 @@ fn resolve(path: &Path, purpose: Purpose) -> Cow<'_, Path> {
         Purpose::Look => mirror::locate(path),
         Purpose::Program | Purpose::Data => mirror::fetch(path),
     };
-    let entry = key_of(path).and_then(|key| caller::as_host(|| known().resolve(&key, &on_disk, purpose)));
+    let entry = look_up(path, |record, key| record.resolve(key, &on_disk, purpose));
     entry.map_or(on_disk, |entry| entry.content().into())
 }
 
@@ -211,7 +188,7 @@ pub fn read(path: &Path) -> io::Result<Vec<u8>> {
     let content = read_for(path, Purpose::Program)?;
     // A pipe yields its content only once, and a path such as /dev/stdin means something else in a child process.
     let is_stream = || is_of_kernel(path) || Stamp::of(path) == Stamp::Special;
-    if shared_store().is_some() && !caller::is_instance() && is_stream() && !is_restored(path) {
+    if Store::shared().is_some() && !caller::is_instance() && is_stream() && !is_restored(path) {
         restore_for_children(path, Content::Bytes(&content))?;
     }
     Ok(content)
@@ -223,7 +200,7 @@ pub fn read_data(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 fn read_for(path: &Path, purpose: Purpose) -> io::Result<Vec<u8>> {
-    match bundled(path).filter(|_| !is_restored(path)) {
+    match bundled::content(path).filter(|_| !is_restored(path)) {
         Some(content) => Ok(content.to_vec()),
         None => {
             let place = resolve(path, purpose);
@@ -234,12 +211,12 @@ fn read_for(path: &Path, purpose: Purpose) -> io::Result<Vec<u8>> {
 
 /// Whether [`read`] would find a regular file. The answer stays the same for the rest of the command.
 pub fn is_file(path: &Path) -> bool {
-    bundled(path).is_some() || resolve(path, Purpose::Program).is_file()
+    bundled::content(path).is_some() || resolve(path, Purpose::Program).is_file()
 }
 
 /// Whether [`restore`] has replaced this file.
 pub fn is_restored(path: &Path) -> bool {
-    let entry = key_of(path).and_then(|key| caller::as_host(|| known().find(&key)));
+    let entry = look_up(path, Record::find);
     entry.is_some_and(|entry| entry.kind == Kind::Restored)
 }
 
@@ -260,11 +237,11 @@ pub fn redirect(path: &Path, file_use: Use) -> Cow<'_, Path> {
 /// Notes that the command is about to change a file. The host's writes count too, because a simulation copies its results to the
 /// working folder, where the next one may look for them.
 pub fn note_write(path: &Path) {
-    let Some(store) = shared_store().filter(|_| !caller::is_hidden()) else { return };
-    let Some(key) = key_of(path).filter(|key| !is_of_kernel(key)) else { return };
+    let Some(store) = Store::shared().filter(|_| !caller::is_hidden()) else { return };
+    let Some(key) = std::path::absolute(path).ok().filter(|key| !is_of_kernel(key)) else { return };
     caller::as_host(|| store.mark(&key, Mark::Written));
     if caller::is_instance() {
-        known().own_changes.note_write(key);
+        with_record(|record| record.file(&key).is_written = true);
     }
 }
 
@@ -277,47 +254,41 @@ pub fn redirect_library(path: &Path) -> Cow<'_, Path> {
     }
 }
 
-/// Notes that the running instance is about to start a shell command.
-pub fn note_shell_command() {
-    if let Some(store) = shared_store().filter(|_| caller::is_instance()) {
-        caller::as_host(|| known().own_changes.note_shell_command(store));
-    }
-}
-
-/// Notes that this process starts another run, which must not see what the shell commands of earlier ones have changed.
-pub fn begin_run() {
-    known().own_changes.forget_shell_commands();
-}
-
 /// The version of a file that this process has been using: its stamp at the first read, and the place of its content.
 /// `None`: the file isn't fixed.
 pub fn version(path: &Path) -> Option<(Stamp, PathBuf)> {
-    let key = key_of(path)?;
-    caller::as_host(|| {
-        let mut known = known();
-        let entry = known.find(&key)?;
-        let is_released = known.own_changes.has_reread(&key) || store().ok()?.has_mark(&key, Mark::Written);
-        match entry.kind {
-            Kind::Restored => Some((Stamp::of(&entry.content()), entry.content())),
-            Kind::Copied(stamp) if !is_released => Some((stamp, entry.content())),
-            Kind::Copied(_) | Kind::Watched(_) => None,
+    look_up(path, |record, key| record.fixed_version(key))
+}
+
+/// The paths in a folder, sorted. Where data files are fixed, so is this list, even if the folder is removed later.
+pub fn list_folder(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let list = || -> io::Result<Vec<OsString>> {
+        std::fs::read_dir(folder)?.map(|entry| Ok(entry?.file_name())).collect()
+    };
+    let mut names = match Store::shared() {
+        Some(store) if scope() == Scope::Everything => {
+            let key = std::path::absolute(folder)?;
+            caller::as_host(|| store.fix_names(&key, list))?
         }
-    })
+        _ => list()?,
+    };
+    names.sort_unstable();
+    Ok(names.iter().map(|name| folder.join(name)).collect())
 }
 
 /// From now on, this process finds `content` at `path`, whatever is on the disk.
 pub fn restore(path: &Path, content: Content<'_>) -> io::Result<()> {
     let key = std::path::absolute(path)?;
-    let entry = store()?.add_private(&key, content)?;
-    known().entries.insert(key, entry);
+    let entry = Store::get()?.add_private(&key, content)?;
+    with_record(|record| record.file(&key).version = Some(entry));
     Ok(())
 }
 
 /// As [`restore`], for the child processes that start after this too.
 pub fn restore_for_children(path: &Path, content: Content<'_>) -> io::Result<()> {
     let key = std::path::absolute(path)?;
-    let entry = store()?.replace(&key, content)?;
-    known().entries.insert(key, entry);
+    let entry = Store::get()?.replace(&key, content)?;
+    with_record(|record| record.file(&key).version = Some(entry));
     Ok(())
 }
 
@@ -328,6 +299,8 @@ pub enum Change {
     Hidden,
     /// One of the program's shell commands may have made the change, so a run read the new version.
     Reread,
+    /// One of the program's shell commands may have changed this module, but a run then loaded the first version.
+    Withheld,
     /// The snapshot has no copy, so nobody knows which version each run read.
     Uncopied,
 }
@@ -335,7 +308,7 @@ pub enum Change {
 /// The files that someone has changed or removed since the command first read them, by absolute path.
 pub fn changed_files() -> BTreeMap<PathBuf, Change> {
     let mut changed = BTreeMap::new();
-    let Some(store) = shared_store() else { return changed };
+    let Some(store) = Store::shared() else { return changed };
     for entry in store.entries() {
         let (Kind::Copied(stamp) | Kind::Watched(stamp)) = entry.kind else { continue };
         if stamp == Stamp::Missing
@@ -348,14 +321,10 @@ pub fn changed_files() -> BTreeMap<PathBuf, Change> {
             Kind::Watched(_) => Change::Uncopied,
             _ if std::fs::read(&entry.path).ok() == std::fs::read(entry.content()).ok() => continue,
             _ if store.has_mark(&entry.path, Mark::Reread) => Change::Reread,
+            _ if store.has_mark(&entry.path, Mark::Withheld) => Change::Withheld,
             _ => Change::Hidden,
         };
         changed.insert(entry.path, change);
     }
     changed
-}
-
-/// Removes a leading `./`, so that both spellings of a path compare as equal.
-pub fn plain(path: &Path) -> &Path {
-    path.strip_prefix(".").unwrap_or(path)
 }

@@ -1,6 +1,9 @@
 //! LuaJIT as SPLAY needs it: `build.rs` compiles it with the changes and options that simulations and the watchdog rely on.
 //! `mlua` finds its functions here. Every crate that uses `mlua` names this one: `use splay_luajit as _;`.
 
+use std::ffi::c_char;
+use std::sync::atomic::{AtomicPtr, Ordering};
+
 pub mod keys;
 
 /// Opcodes, constants and offsets from LuaJIT's headers, under their C names. `GCtab_array` is the offset of that field.
@@ -22,6 +25,15 @@ unsafe extern "C" {
     /// LuaJIT has a function named after its version.
     #[link_name = "luaJIT_version_2_1_1788856981"]
     fn version();
+
+    /// Defined in luajit.patch.
+    safe static splay_rename_in_error: AtomicPtr<()>;
+}
+
+/// Lets `rename` overwrite a chunk's short name in errors and in `lua_getinfo`, from which tracebacks are made. It doesn't affect
+/// `debug.getinfo`.
+pub fn rename_files_in_errors(rename: unsafe extern "C" fn(name: *mut c_char, chunk: *const c_char)) {
+    splay_rename_in_error.store(rename as *mut (), Ordering::Release);
 }
 
 /// Refers to the one version whose memory layout `splay-runtime` knows: a program with another one does not link.

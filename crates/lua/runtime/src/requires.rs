@@ -1,5 +1,5 @@
 //! Reads the calls of `require` in a source, for what must be decided before the program runs: the files that a job takes along,
-//! and the libraries to load early. What a run has loaded is recorded by [`splay_files::lua_files`].
+//! and the libraries to load early. What a run has loaded is recorded by [`splay_files::code`].
 
 /// The uses of `require` in a source.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -190,7 +190,7 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
         churn: request.churn.as_ref(),
         results: &ResultsArgs { runs, no_progress },
         output: &OutputArgs { quiet, ..OutputArgs::default() },
-        interrupt: &Interrupt::listen_with_hangup(|| std::thread::sleep(KILL_TIME))?,
+        interrupt: &Interrupt::listen(|| std::thread::sleep(KILL_TIME))?,
         kill_on_exit,
     };
     Ok(run.execute(client, None)?.into())

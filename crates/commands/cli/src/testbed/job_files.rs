@@ -7,8 +7,8 @@ use std::path::{Component, Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use splay_common::failure::Failure;
-use splay_common::program_files::{ProgramFiles, files_below};
-use splay_files::{lua_files, opened_files};
+use splay_common::program_files::{ProgramFiles, data_files_below};
+use splay_files::{code, snapshot, uses};
 use splay_model::quantity::size_text;
 use splay_protocol::api::SubmitFile;
 
@@ -28,7 +28,7 @@ pub struct JobFiles {
 pub fn check_sizes(app: &Path, extra: &[PathBuf], target: &ControllerArgs) -> Result<(), Failure> {
     let mut paths = vec![app.to_owned()];
     for path in extra {
-        paths.extend(files_below(path)?);
+        paths.extend(data_files_below(path)?);
     }
     // A file that cannot be read gets its error when it is read. A file that is named twice is sent once.
     let measure = |path: PathBuf| Some((path.canonicalize().ok()?, (path.metadata().ok()?.len(), path)));
@@ -53,7 +53,7 @@ pub fn collect(app: &Path, source: Vec<u8>, extra: &[PathBuf]) -> Result<JobFile
     let folder = app.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let ProgramFiles { app, files: mut found } = ProgramFiles::collect(app, source)?;
     for path in extra {
-        files_below(path)?.iter().try_for_each(|file| add(file, folder, &mut found))?;
+        data_files_below(path)?.iter().try_for_each(|file| add(file, folder, &mut found))?;
     }
     let bytes = found.values().map(|bytes| bytes.len() as u64).sum();
     let encoded = |(path, bytes): (String, Vec<u8>)| SubmitFile { path, base64: STANDARD.encode(bytes) };
@@ -65,10 +65,10 @@ fn add(path: &Path, folder: &Path, found: &mut BTreeMap<String, Vec<u8>>) -> Res
         Failure::Usage(format!("--file {}: the path is not UTF-8 or leads upwards", path.display()))
     })?;
     let bytes = match name.strip_suffix(".lua") {
-        Some(module) => lua_files::load(path, Some(&module.replace('/', "."))),
+        Some(module) => code::load(path, Some(&module.replace('/', "."))),
         None => {
-            opened_files::note_for_job(path);
-            std::fs::read(path)
+            uses::note_for_job(path);
+            snapshot::read_data(path)
         }
     };
     let bytes = bytes.map_err(|source| Failure::Read { path: path.to_owned(), source })?;
@@ -86,7 +86,11 @@ fn add(path: &Path, folder: &Path, found: &mut BTreeMap<String, Vec<u8>>) -> Res
 
 /// The path of a file in the job's folder.
 fn path_in_job(path: &Path, folder: &Path) -> Option<String> {
-    let absolute = |path: &Path| std::fs::canonicalize(path).ok();
+    // The snapshot may have the only copy of the file, so its folders don't have to exist either.
+    let absolute = |path: &Path| {
+        let path = Path::new(".").join(path);
+        path.ancestors().find_map(|base| Some(base.canonicalize().ok()?.join(path.strip_prefix(base).ok()?)))
+    };
     let within =
         absolute(path).and_then(|path| path.strip_prefix(absolute(folder)?).ok().map(Path::to_owned));
     let path = match within {

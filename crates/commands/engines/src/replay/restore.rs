@@ -11,20 +11,26 @@ use splay_common::copies;
 use splay_common::failure::{Failure, print_status};
 use splay_common::program_files::{folder_of, read_file};
 use splay_common::shipped::{self, released};
-use splay_common::snapshot::{BUNDLED, Content};
-use splay_files::lua_files;
+use splay_files::bundled::BUNDLED;
+use splay_files::code;
+use splay_files::saved::{self, RecordedFile};
+use splay_files::snapshot::Content;
+use splay_runtime::vm::error_names;
 
 use crate::sim::args::SimArgs;
 use crate::sim::recording::{Header, Trailer, short_list};
 use crate::sim::release;
 use crate::sim::spec::SimSpec;
-use crate::spec::recorded_files::{self, RecordedFile, restore_bundled};
+use crate::spec::recorded_files::restore_bundled;
 
 /// Puts the run's files into this command's snapshot. `recording` is absolute.
 ///
 /// # Safety
 /// The process has one thread: this changes its environment and its current folder.
 pub unsafe fn restore(recording: &Path, header: &Header, only_saved: bool) -> Result<SimSpec, Failure> {
+    if release::has_paths_in_errors(&header.version) {
+        error_names::keep_paths();
+    }
     let Some(Trailer { spec, written_to, .. }) = Trailer::read(recording)? else {
         if only_saved {
             return Err(Failure::Usage("--saved: this recording doesn't contain its program".to_owned()));
@@ -42,7 +48,7 @@ pub unsafe fn restore(recording: &Path, header: &Header, only_saved: bool) -> Re
         let is_beside = within.is_relative() || now == then;
         if is_beside && !matches!(file, RecordedFile::Large { .. }) && file.differs_from(&present) {
             if matches!(file, RecordedFile::Code(_)) && !only_saved {
-                recorded_files::restore(path, Content::Bytes(&read_file(&present)?))?;
+                saved::restore(path, Content::Bytes(&read_file(&present)?))?;
                 edited.push(within);
                 continue;
             }
@@ -53,7 +59,7 @@ pub unsafe fn restore(recording: &Path, header: &Header, only_saved: bool) -> Re
     }
     let version = files.libraries.as_ref().unwrap_or(&spec.version);
     use_release(version, &files.bundled(), files.bundled_folder_of(&spec.common.app))?;
-    lua_files::rename_modules(files.renamed_modules.clone());
+    code::rename_modules(files.renamed_modules.clone());
     print_status(&match short_list(edited) {
         Some(names) => format!(
             "{names} has changed since it was recorded; running your version (use --saved for the recorded one)"

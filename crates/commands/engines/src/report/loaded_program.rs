@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use splay_common::program_files::{folder_of, module_files};
-use splay_files::lua_files::{self, LoadedFile, Origin};
+use splay_files::code::{self, LoadedFile, Origin};
 use splay_report::event::Event;
 use splay_reporters::reporter::{Reporter, ReporterError};
 use splay_reporters::results::{Results, WriteError};
@@ -70,7 +70,7 @@ impl ProgramRecorder {
     fn code(&self) -> Vec<LoadedFile> {
         let absolute = |path: &Path| std::path::absolute(path).unwrap_or_default();
         let results = absolute(self.results.folder());
-        let mut files = lua_files::loaded();
+        let mut files = code::loaded();
         files.retain(
             |file| !matches!(&file.origin, Origin::File(path) if absolute(path).starts_with(&results)),
         );
@@ -78,7 +78,7 @@ impl ProgramRecorder {
     }
 
     fn update(&mut self) -> Result<(), WriteError> {
-        let count = lua_files::count();
+        let count = code::count();
         if std::mem::replace(&mut self.seen, count) == count {
             return Ok(());
         }

@@ -11,6 +11,7 @@ use splay_common::snapshot;
 use splay_report::{EndReason, Report};
 use splay_runtime::program::Program;
 use splay_runtime::registry::sources;
+use splay_runtime::vm::error_names;
 
 /// Separates the message of an error from its traceback.
 const TRACEBACK: &str = "stack traceback:";
@@ -46,6 +47,9 @@ impl ProgramSources {
         {
             *error = self.annotate(error);
         }
+        if let Report::ThreadDied { message, .. } = &mut report {
+            *message = error_names::with_paths(message);
+        }
         report
     }
 
@@ -53,6 +57,7 @@ impl ProgramSources {
     /// the program; then the line that raised the error, if that is another one (`error(text, 2)`). An error
     /// outside of the program's files stays unchanged.
     pub fn annotate(&self, error: &str) -> String {
+        let error = &error_names::with_paths(error);
         let (message, frames) = error.split_once(TRACEBACK).unwrap_or((error, ""));
         let message = message.trim_end();
         let named = message.lines().find_map(|line| self.position_in(line));

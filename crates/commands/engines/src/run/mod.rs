@@ -53,7 +53,7 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
     let (scenario, plan) = task.resolve(false)?;
     let mut spec = task.spec;
     scenario.warn();
-    let program = Arc::new(Program::load(&spec.common.app)?);
+    let program = Arc::new(spec.load_program()?);
     preflight::raise_descriptor_limit(spec.instances)?;
     // The ports are reserved until the end of the run.
     let (nodes, _ports) = reserve_ports(&mut spec)?;

@@ -48,7 +48,7 @@ struct OpenFile {
 impl InstanceFolders {
     /// The folders of a new run, below one that exists.
     pub fn within(parent: &Path) -> Result<InstanceFolders, Failure> {
-        splay_common::snapshot::begin_run();
+        splay_files::shell::begin_run();
         let opened =
             File::open(parent).and_then(|file| Ok(rustix::io::fcntl_dupfd_cloexec(file, DESCRIPTOR)?));
         let parent = opened.map_err(|source| Failure::Folder { path: parent.to_owned(), source })?;

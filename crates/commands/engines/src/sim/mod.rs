@@ -43,6 +43,9 @@ pub fn execute(mut args: SimArgs) -> Result<ExitCode, Failure> {
         task.spec.working_directory = std::env::current_dir().ok();
         if let Some(version) = &task.repeated_release {
             splay_common::shipped::released::use_libraries(version);
+            if release::has_paths_in_errors(version) {
+                splay_runtime::vm::error_names::keep_paths();
+            }
         }
         return if task.is_prefix { prefix::serve(&task) } else { run::run(&task, None) };
     }

@@ -13,6 +13,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
 use splay_common::failure::{Failure, print_status};
+use splay_files::saved::RecordedFile;
 use splay_model::seed::Seed;
 use splay_runtime::program::Program;
 use splay_simulator::Simulation;
@@ -21,7 +22,7 @@ use splay_simulator::recording::{Reader, Recorder};
 use super::release;
 use super::spec::SimSpec;
 use crate::spec::RELEASE;
-use crate::spec::recorded_files::{RecordedFile, RecordedFiles};
+use crate::spec::recorded_files::RecordedFiles;
 
 const SKIPPABLE_FRAME: u32 = 0x184d_2a50;
 const TRAILER_MARK: &[u8; 12] = b"splay spec 1";
@@ -129,7 +130,7 @@ pub fn create(
     let file = File::create(path).map_err(unwritten)?;
     let entries = BufWriter::new(file.try_clone().map_err(unwritten)?);
     let recorder = Recorder::to(Box::new(entries), &header).map_err(unwritten)?;
-    splay_files::opened_files::start();
+    splay_files::uses::start();
     let recording = RecordingFile { path: path.to_owned(), file };
     Ok((if notes { recorder.with_notes() } else { recorder }, recording))
 }

@@ -29,6 +29,11 @@ pub fn counts_writes(version: &str) -> bool {
     is_before(version, [0, 7])
 }
 
+/// Whether the release with this version named files in error texts by their paths as typed.
+pub fn has_paths_in_errors(version: &str) -> bool {
+    is_before(version, [0, 8])
+}
+
 fn is_before(version: &str, release: [u32; 2]) -> bool {
     let numbers: Vec<u32> = version.split('.').map_while(|number| number.parse().ok()).collect();
     numbers.get(..2).is_some_and(|numbers| numbers < &release[..])

@@ -6,7 +6,9 @@ use std::path::{Component, Path, PathBuf};
 use splay_common::failure::{Failure, print_status};
 use splay_common::program_files::{files_below, read_file};
 use splay_common::shell::shell_line;
-use splay_common::shipped::path_in_apps;
+use splay_files::bundled::path_in_apps;
+use splay_files::paths::without_parents;
+use splay_files::snapshot;
 
 use crate::loaded::Loaded;
 use crate::program::files_of_earlier_run;
@@ -44,7 +46,7 @@ impl Sources {
 
         let mut files = BTreeMap::new();
         for path in paths {
-            files.insert(absolute(&path)?, read_file(&path)?);
+            files.insert(absolute(&path)?, read_file(&snapshot::locate(&path))?);
         }
         let current = absolute(Path::new("."))?;
         let folders = files.keys().filter_map(|path| path.parent());
@@ -149,13 +151,7 @@ fn is_within(app: &Path, file: &Path) -> bool {
 fn absolute(path: &Path) -> Result<PathBuf, Failure> {
     let whole =
         std::path::absolute(path).map_err(|source| Failure::Read { path: path.to_owned(), source })?;
-    Ok(whole.components().fold(PathBuf::new(), |mut path, part| {
-        match part {
-            Component::ParentDir => drop(path.pop()),
-            part => path.push(part),
-        }
-        path
-    }))
+    Ok(without_parents(&whole))
 }
 
 #[cfg(test)]

@@ -64,7 +64,7 @@ enum End {
 pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
     args.check()?;
     let spec = args.spec(None)?;
-    let program = Arc::new(Program::load(&spec.common.app)?);
+    let program = Arc::new(spec.load_program()?);
     warn_of_single_node(&spec);
     let files = InstanceFolders::temporary("explore")?;
     let config = configuration(&spec, program.clone(), &files)?;

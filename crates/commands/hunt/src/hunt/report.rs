@@ -18,7 +18,6 @@ use splay_model::quantity::counted;
 use splay_model::seed::Seed;
 use splay_report::event::rounded_seconds;
 use splay_reporters::results::Results;
-use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
 use splay_viewer::explanation::Explanation;
 use splay_viewer::{PageHead, write_page};
@@ -203,7 +202,7 @@ impl<'a> HuntReport<'a> {
         let judge_after = pool.judge_after_in(&small);
         let again =
             self.spec_of(&small, SCRIPT, &RunRules { judge_after, needs_excuse, violated_at: found.at })?;
-        let program = Arc::new(Program::load(&again.common.app)?);
+        let program = Arc::new(again.load_program()?);
         let judgement = Judgement {
             failures: pool.failures,
             check_time: again.common.check_time,

@@ -295,7 +295,7 @@ impl RunMonitor {
             },
             _ => return,
         };
-        let message = what.lines().next().unwrap_or_default().to_owned();
+        let message = splay_runtime::vm::error_names::with_paths(what.lines().next().unwrap_or_default());
         self.failure.get_or_insert_with(|| (instance, message.clone()));
         if self.failures && self.found.is_none() {
             let name = NO_FAILURE.to_owned();

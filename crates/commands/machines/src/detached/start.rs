@@ -68,7 +68,7 @@ impl DetachArgs {
             return inputs::compare(&plan.inputs).map(|()| ExitCode::SUCCESS);
         }
         inputs::check_paths(command.runs)?;
-        let interrupt = Interrupt::listen_with_hangup(|| {})?;
+        let interrupt = Interrupt::listen(|| {})?;
         let is_interrupted = &|| interrupt.is_requested();
         let ticket = self.hand_over(command, possible_inputs, is_interrupted)?;
         // A batch job can be queued for hours.

@@ -206,11 +206,19 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `not_found(name) -> text`: the error of `require` after the name, with a similar one.
+    /// `not_found(name, tried) -> text`: the error of `require` after the name, with a similar one and what the searchers said.
     fn not_found(cx, stack) {
         let name = stack.text(1).unwrap_or_default();
         let hint = crate::vm::suggest_library(&name).map(|meant| format!(" did you mean '{meant}'?"));
-        stack.push_str(&format!("' not found:{}", hint.unwrap_or_default()));
+        let mut lines = Vec::new();
+        for line in stack.text(2).unwrap_or_default().split('\n') {
+            // LuaJIT's searchers for C modules return nothing but this text.
+            lines.push(match line.strip_prefix("\tno file '").and_then(|rest| rest.strip_suffix('\'')) {
+                Some(path) => format!("\tno file '{}'", crate::vm::error_names::name_of(path)),
+                None => line.to_owned(),
+            });
+        }
+        stack.push_str(&format!("' not found:{}{}", hint.unwrap_or_default(), lines.join("\n")));
         Ok(Return::Values(1))
     }
 

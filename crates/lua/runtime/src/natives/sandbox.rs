@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use md5::{Digest as _, Md5};
-use splay_files::lua_files;
+use splay_files::code;
 
 use crate::host::{FileNote, InstanceConfig, InstanceMode, SandboxConfig};
 use crate::native;
@@ -152,7 +152,7 @@ fn own_file(directory: &Path, name: &str) -> Option<PathBuf> {
     let base = PathBuf::from(name.replace('.', "/"));
     [base.with_extension("lua"), base.join("init.lua")]
         .into_iter()
-        .find(|file| lua_files::exists(&directory.join(file)))
+        .find(|file| code::exists(&directory.join(file)))
 }
 
 /// The folder of a sandboxed program, and the file in it that contains one of its own modules.
@@ -164,7 +164,7 @@ pub fn find_own_module(cx: &Ctx, name: &str) -> Option<(PathBuf, PathBuf)> {
 
 /// Loads one of the program's own modules; messages name the file without the host's folders.
 fn load_own(stack: Stack, directory: &Path, file: &Path, module: &str) -> Result<(), String> {
-    let source = lua_files::load(&directory.join(file), Some(module))
+    let source = code::load(&directory.join(file), Some(module))
         .map_err(|error| format!("cannot open {}: {error}", file.display()))?;
     load_source(stack, &format!("@{}", file.display()), &source)
 }

@@ -8,8 +8,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
-use splay_files::opened_files::{self, Use};
-use splay_files::{mirror, snapshot};
+use splay_files::{Use, mirror, shell, snapshot};
 
 /// Beginning of the names that `os.tmpname` gives in a simulation. They are the same in all simulations.
 const TEMPORARY: &str = "/tmp/splay-sim-";
@@ -156,7 +155,7 @@ impl OwnFolder {
         }
         if sees_shared && access != Access::Truncate {
             // The copy below depends on the file, and the simulation may write it back as a result.
-            opened_files::note(name, Use::Update);
+            splay_files::uses::note(name, Use::Update);
         }
         // Devices and pipes are not copied.
         if sees_shared && snapshot::locate(name).metadata().is_ok_and(|metadata| !metadata.is_file()) {
@@ -167,7 +166,7 @@ impl OwnFolder {
             (own.parent(), parent.is_none_or(|parent| snapshot::locate(parent).is_dir()))
         {
             if let Some(parent) = parent {
-                opened_files::note_output_folder(parent);
+                splay_files::uses::note_output_folder(parent);
             }
             std::fs::create_dir_all(folder)?;
         }
@@ -216,7 +215,7 @@ impl OwnFolder {
         let (folder, current) = (self.folder.canonicalize().ok()?, std::env::current_dir().ok()?);
         let mut text = format!("exec 9<'{}'; ", folder.to_string_lossy().replace('\'', r"'\''")).into_bytes();
         let start_of = |word: &Path| word.as_os_str().as_bytes().as_ptr().addr() - command.as_ptr().addr();
-        let mut words: Vec<&Path> = opened_files::words_of(command).collect();
+        let mut words: Vec<&Path> = shell::words_of(command).collect();
         words.sort_by_key(|word| (start_of(word), Reverse(word.as_os_str().len())));
         let (mut copied, mut named) = (0, Vec::new());
         for word in words {

@@ -13,7 +13,7 @@ use splay_engines::job::spec::TestbedSpec;
 use splay_engines::report::draw::draw;
 use splay_engines::report::run_folder::RunFolder;
 use splay_engines::run::place_instances;
-use splay_files::lua_files;
+use splay_files::code;
 use splay_import::churn::expand_schedule;
 use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::host::HOSTS_FILE;
@@ -64,7 +64,7 @@ impl JobRun<'_> {
         let churn = self.submit.submission.churn.as_deref();
         let schedule =
             churn.map(|text| expand_schedule(text, spec.seed())).transpose().map_err(Failure::Usage)?;
-        lua_files::await_other_machines();
+        code::await_other_machines();
         let mut folder = RunFolder::create(self.results, spec, self.churn)?;
         place_instances(spec, &spec.engine.real, &mut folder)?;
         let sink = folder.sink(self.results, self.output, spec)?;
@@ -194,7 +194,7 @@ impl FollowedJob<'_> {
         if let ReportKind::Loaded { module } = &report.what {
             // `require "a"` and `require "a.init"` can load the same file.
             let files = module_files(module);
-            lua_files::confirm(|file| {
+            code::confirm(|file| {
                 file.module.iter().flat_map(|name| module_files(name)).any(|name| files.contains(&name))
             });
         }
@@ -328,7 +328,7 @@ impl FollowedJob<'_> {
         self.add_conditions(&job, &mut outcome, folder)?;
         if outcome.is_untyped {
             // Nobody has said which modules were loaded, so the results keep all that were sent.
-            lua_files::confirm(|_| true);
+            code::confirm(|_| true);
             remark(
                 "the testbed has a splayd or a controller of an earlier release, so there is no traffic.csv",
             );

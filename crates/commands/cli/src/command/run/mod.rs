@@ -70,7 +70,7 @@ fn execute_on(target: &Target, command: &RunCommand, mut task: RunTask) -> Resul
             stored_as: Vec::new(),
         });
     }
-    let interrupt = Interrupt::listen_with_hangup(|| {})?;
+    let interrupt = Interrupt::listen(|| {})?;
     let plan = TestbedPlan::temporary(target, &command.network, Seats::ForJob(spec.instances))?;
     let mut testbed = Testbed::start(plan, || interrupt.is_requested(), |_| {})?;
     if let Some(left) = testbed.time_left().filter(|left| spec.common.time_limit > Some(*left)) {

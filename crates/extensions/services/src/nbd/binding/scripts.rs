@@ -5,7 +5,7 @@ use std::ffi::CStr;
 use std::path::PathBuf;
 
 use splay_compat::lexer::TokenKind;
-use splay_files::lua_files;
+use splay_files::code;
 use splay_lua53::bridge::{Value, call, push_results};
 use splay_lua53::sandbox::Budget;
 use splay_lua53::spellings::{miss_warning, other_spellings};
@@ -72,7 +72,7 @@ fn find_module(cx: &Ctx, name: &str, templates: &str) -> Option<(PathBuf, PathBu
         return find_own_module(cx, name).map(|(folder, file)| (folder.join(&file), file));
     }
     let paths = templates.replace('?', &name.replace('.', "/"));
-    let path = paths.split(';').map(PathBuf::from).find(|path| lua_files::exists(path))?;
+    let path = paths.split(';').map(PathBuf::from).find(|path| code::exists(path))?;
     Some((path.clone(), path))
 }
 
@@ -156,7 +156,7 @@ native! {
         let (name, templates) = (stack.text(1).unwrap_or_default(), stack.text(2).unwrap_or_default());
         let Some((path, file)) = find_module(cx, &name, &templates) else { return Ok(Return::Values(0)) };
         let file = file.display().to_string();
-        stack.push_bytes(&lua_files::load(&path, Some(&name)).map_err(|error| format!("cannot open {file}: {error}"))?);
+        stack.push_bytes(&code::load(&path, Some(&name)).map_err(|error| format!("cannot open {file}: {error}"))?);
         stack.push_str(&file);
         Ok(Return::Values(2))
     }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use splay_files::lua_files;
+use splay_files::code;
 
 use crate::program::{Program, ProgramError};
 
@@ -14,8 +14,8 @@ impl Program {
 
     /// Reads and compiles a file. `name` appears in messages.
     pub fn load_as(path: &Path, name: &str) -> Result<Program, ProgramError> {
-        let source = lua_files::load(path, None)
-            .map_err(|source| ProgramError::Read { path: path.to_owned(), source })?;
+        let source =
+            code::load(path, None).map_err(|source| ProgramError::Read { path: path.to_owned(), source })?;
         let mut directory = path.parent().map(Path::to_owned);
         if directory.as_deref() == Some(Path::new("")) {
             directory = Some(PathBuf::from("."));

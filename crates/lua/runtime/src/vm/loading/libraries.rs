@@ -7,9 +7,10 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use mlua::ffi;
-use splay_files::lua_files;
+use splay_files::code;
 use splay_model::similarity::most_similar;
 
+use super::error_names;
 use super::own_modules::{BUILTIN_PREFIX, ask_for_builtin, is_replaced};
 use crate::BUILTINS;
 use crate::host::InstanceMode;
@@ -228,14 +229,16 @@ fn end_loans(stack: Stack) {
 
 /// Reads, prepares and loads a Lua source file; the function is on top. `module` is the name that was given to `require`.
 pub(crate) fn load_file(stack: Stack, path: &Path, module: Option<&str>) -> Result<(), String> {
-    load_module(stack, &format!("@{}", path.display()), &read_source(path, module)?)
+    let source = read_source(path, module)?;
+    error_names::note_file(&path.to_string_lossy());
+    load_module(stack, &format!("@{}", path.display()), &source)
 }
 
 fn read_source(path: &Path, module: Option<&str>) -> Result<Vec<u8>, String> {
-    lua_files::load(path, module).map_err(|error| {
+    code::load(path, module).map_err(|error| {
         let reason = error.to_string();
         let reason = reason.split(" (os error").next().unwrap_or_default();
-        format!("cannot open {}: {reason}", path.display())
+        format!("cannot open {}: {reason}", error_names::name_of(&path.to_string_lossy()))
     })
 }
 

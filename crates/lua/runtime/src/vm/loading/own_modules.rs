@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::path::Path;
 
 use rustc_hash::FxHashMap;
-use splay_files::lua_files;
+use splay_files::code;
 
 use crate::registry::sources;
 use crate::requires::module_files;
@@ -40,9 +40,8 @@ pub(crate) fn is_replaced(cx: &Ctx, name: &[u8]) -> bool {
     let (Some((name, _)), Some(folder)) = (library, &program.directory) else { return false };
     *cx.setup.modules.replaced.0.borrow_mut().entry(name).or_insert_with(|| {
         // A program called json.lua doesn't mean to require itself.
-        let is_module = |file: &String| {
-            !Path::new(&program.name).ends_with(file) && lua_files::exists(&folder.join(file))
-        };
+        let is_module =
+            |file: &String| !Path::new(&program.name).ends_with(file) && code::exists(&folder.join(file));
         module_files(name).iter().any(is_module)
     })
 }

@@ -6,8 +6,9 @@ use std::rc::Rc;
 
 use mlua::ffi;
 use rustc_hash::FxHashMap;
-use splay_files::lua_files;
+use splay_files::code;
 
+use super::error_names::name_of;
 use super::libraries::{load_file, load_module, search_embedded, store_require};
 use super::own_modules::ReplacedLibraries;
 use crate::vm::ctx::Ctx;
@@ -59,7 +60,7 @@ native! {
     /// The last searcher of `require`, for the modules that come with the command.
     pub(crate) fn search_shipped(cx, stack) {
         let name = stack.text(1).unwrap_or_default();
-        let source = lua_files::load_shipped(&name, registry::shipped_module(&name))
+        let source = code::load_shipped(&name, registry::shipped_module(&name))
             .map_err(|error| format!("error loading module '{name}': {error}"))?;
         let Some(source) = source else { return Ok(Return::Values(0)) };
         Found::Shipped(source.into()).load_and_note(cx, stack, &name)?;
@@ -76,10 +77,10 @@ native! {
         let mut tried = String::new();
         for template in path.split(';').filter(|template| !template.is_empty()) {
             let file = template.replace('?', &name.replace('.', "/"));
-            if lua_files::exists(Path::new(&file)) {
-                Found::File(file.as_str().into())
-                    .load_and_note(cx, stack, &name)
-                    .map_err(|error| format!("error loading module '{name}' from file '{file}':\n\t{error}"))?;
+            if code::exists(Path::new(&file)) {
+                Found::File(file.as_str().into()).load_and_note(cx, stack, &name).map_err(|error| {
+                    format!("error loading module '{name}' from file '{}':\n\t{error}", name_of(&file))
+                })?;
                 return Ok(Return::Values(1));
             }
             tried.push_str(&format!("\n\tno file '{file}'"));

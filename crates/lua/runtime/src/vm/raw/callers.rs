@@ -6,6 +6,7 @@ use mlua::ffi;
 use splay_luajit::headers;
 
 use super::stack::Stack;
+use crate::vm::error_names::with_paths;
 
 /// LuaJIT's numbers of `pcall` and `xpcall` (`lj_ffdef.h`).
 const PROTECTING: [u8; 2] = [headers::FF_pcall, headers::FF_xpcall];
@@ -23,20 +24,16 @@ impl Stack<'_> {
 
     /// File and line of the innermost caller that is no library of SPLAY.
     pub(crate) fn line_of_program(self) -> Option<String> {
-        (1..).map_while(|level| self.caller(level, c"Sl")).find_map(|info| {
-            // SAFETY: LuaJIT ends the text with a zero.
-            let file = unsafe { CStr::from_ptr(info.short_src.as_ptr()) }.to_string_lossy();
-            (info.currentline > 0 && !file.starts_with("splay/"))
-                .then(|| format!("{file}:{}", info.currentline))
-        })
+        let mut callers = (1..).map_while(|level| self.caller(level, c"Sl"));
+        let info = callers.find(|info| info.currentline > 0 && !is_library(info))?;
+        // SAFETY: LuaJIT ends the text with a zero.
+        let file = unsafe { CStr::from_ptr(info.short_src.as_ptr()) }.to_string_lossy();
+        Some(with_paths(&format!("{file}:{}", info.currentline)))
     }
 
     /// Whether the function at a level belongs to a library of SPLAY.
     pub(crate) fn is_library_at(self, level: i32) -> bool {
-        self.caller(level, c"S").is_some_and(|info| {
-            // SAFETY: LuaJIT ends the text with a zero.
-            unsafe { CStr::from_ptr(info.short_src.as_ptr()) }.to_bytes().starts_with(b"splay/")
-        })
+        self.caller(level, c"S").is_some_and(|info| is_library(&info))
     }
 
     /// Whether the function at a level is `pcall` or `xpcall`.
@@ -48,4 +45,11 @@ impl Stack<'_> {
             number.is_some_and(|number| PROTECTING.contains(&number))
         })
     }
+}
+
+/// The short name wouldn't do: the program's own folder may have a subfolder called `splay`.
+fn is_library(info: &ffi::lua_Debug) -> bool {
+    // SAFETY: the function is on the stack, and LuaJIT ends its chunk's name with a zero.
+    let chunk = unsafe { CStr::from_ptr(info.source) }.to_bytes();
+    chunk.starts_with(b"@splay/")
 }

@@ -4,56 +4,33 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
-use crate::caller;
-use crate::opened_files::{self, Use};
-use crate::snapshot::{self, BUNDLED};
+use crate::bundled::BUNDLED;
+use crate::file_state::Use;
+use crate::paths::plain;
+pub use crate::record::{LoadedFile, Origin};
+use crate::record::{Record, with_file, with_record};
+use crate::{caller, snapshot, uses};
 
 /// Simulated instances keep their own files below this folder. Those are data of the run, not code of the program.
 const OWN_FILES: &str = "/proc";
 
-/// Where a Lua file comes from.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Origin {
-    /// A file, by the path under which it was opened.
-    File(PathBuf),
-    /// A module that is built into the command, by its path in apps/.
-    Shipped(String),
-}
-
-#[derive(Debug, Clone)]
-pub struct LoadedFile {
-    pub origin: Origin,
-    /// The name that was given to `require`.
-    pub module: Option<String>,
-    /// The content at the first load.
-    pub source: Arc<[u8]>,
-    /// Whether a later load found other content.
-    pub has_changed: bool,
-    /// Whether it was only sent to other machines, and none of them has reported loading it. See [`await_other_machines`].
-    is_awaited: bool,
-}
-
-/// For each file, by its [plain](snapshot::plain) path: the modules that it requires, and the ones that it gets instead.
+/// For each file, by its [`plain`] path: the modules that it requires, and the ones that it gets instead.
 pub type RenamedModules = BTreeMap<PathBuf, BTreeMap<String, String>>;
 
-static LOADED: OnceLock<Mutex<BTreeMap<Origin, LoadedFile>>> = OnceLock::new();
+static IS_RECORDED: OnceLock<()> = OnceLock::new();
 static RENAMED: OnceLock<RenamedModules> = OnceLock::new();
 
 /// Starts to record the loaded files.
 pub fn start() {
-    LOADED.get_or_init(Mutex::default);
-}
-
-fn files() -> Option<MutexGuard<'static, BTreeMap<Origin, LoadedFile>>> {
-    Some(LOADED.get()?.lock().unwrap_or_else(PoisonError::into_inner))
+    IS_RECORDED.get_or_init(|| ());
 }
 
 /// Whether a file can be loaded.
 pub fn exists(path: &Path) -> bool {
     let exists = snapshot::is_file(path);
-    opened_files::note(path, Use::Read);
+    uses::note(path, Use::Read);
     exists
 }
 
@@ -61,10 +38,10 @@ pub fn exists(path: &Path) -> bool {
 pub fn load(path: &Path, module: Option<&str>) -> io::Result<Vec<u8>> {
     let is_loadfile = module.is_none() && caller::is_instance();
     let source = if is_loadfile { snapshot::read_data(path) } else { snapshot::read(path) };
-    opened_files::note(path, Use::Read);
+    uses::note(path, Use::Read);
     let source = source?;
-    if !path.starts_with(OWN_FILES) && !opened_files::is_output(path) {
-        record(Origin::File(path.to_owned()), module, &source);
+    if !path.starts_with(OWN_FILES) {
+        note_load(path, Origin::File(path.to_owned()), module, &source);
     }
     Ok(with_renamed_modules(path, source))
 }
@@ -78,7 +55,7 @@ pub fn load_shipped(module: &str, built_in: Option<&[u8]>) -> io::Result<Option<
         Some(source) => source.to_vec(),
         None => return Ok(None),
     };
-    record(Origin::Shipped(in_apps), Some(module), &source);
+    note_load(&path, Origin::Shipped(in_apps), Some(module), &source);
     Ok(Some(with_renamed_modules(&path, source)))
 }
 
@@ -96,7 +73,7 @@ pub fn renamed_modules() -> RenamedModules {
 }
 
 fn with_renamed_modules(path: &Path, source: Vec<u8>) -> Vec<u8> {
-    let Some(names) = RENAMED.get().and_then(|renamed| renamed.get(snapshot::plain(path))) else {
+    let Some(names) = RENAMED.get().and_then(|renamed| renamed.get(plain(path))) else {
         return source;
     };
     let is_quote = |byte: &u8| b"\"'".contains(byte);
@@ -111,39 +88,68 @@ fn with_renamed_modules(path: &Path, source: Vec<u8>) -> Vec<u8> {
     renamed
 }
 
-fn record(origin: Origin, module: Option<&str>, source: &[u8]) {
-    let Some(mut files) = files() else { return };
-    if let Some(known) = files.get_mut(&origin) {
-        known.has_changed |= *known.source != *source;
+fn note_load(path: &Path, origin: Origin, module: Option<&str>, source: &[u8]) {
+    if IS_RECORDED.get().is_none() {
         return;
     }
-    let module = module.map(str::to_owned);
-    files.insert(
-        origin.clone(),
-        LoadedFile { origin, module, source: source.into(), has_changed: false, is_awaited: false },
-    );
+    with_file(path, |record, key| {
+        let file = record.file(key);
+        // Code that the run has generated is no part of the program.
+        if file.is_output(key) {
+            return;
+        }
+        if let Some(known) = file.loads.iter_mut().find(|known| known.origin == origin) {
+            known.has_changed |= *known.source != *source;
+            return;
+        }
+        let module = module.map(str::to_owned);
+        file.loads.push(LoadedFile {
+            origin,
+            module,
+            source: source.into(),
+            has_changed: false,
+            is_awaited: false,
+        });
+        record.code.insert(key.to_owned());
+    });
+}
+
+impl Record {
+    fn loads(&self) -> impl Iterator<Item = &LoadedFile> {
+        self.code.iter().flat_map(|key| &self.files[key].loads).filter(|load| !load.is_awaited)
+    }
+
+    fn all_loads(&mut self) -> impl Iterator<Item = &mut LoadedFile> {
+        self.files.values_mut().flat_map(|file| &mut file.loads)
+    }
 }
 
 /// Says that the modules so far were read for a job. They count as loaded only after [`confirm`].
 pub fn await_other_machines() {
-    for file in files().iter_mut().flat_map(|files| files.values_mut()) {
-        file.is_awaited = file.module.is_some();
-    }
+    with_record(|record| {
+        for load in record.all_loads() {
+            load.is_awaited = load.module.is_some();
+        }
+    });
 }
 
 /// Says that another machine has loaded these files.
 pub fn confirm(is_loaded: impl Fn(&LoadedFile) -> bool) {
-    for file in files().iter_mut().flat_map(|files| files.values_mut()) {
-        file.is_awaited &= !is_loaded(file);
-    }
+    with_record(|record| {
+        for load in record.all_loads() {
+            load.is_awaited &= !is_loaded(load);
+        }
+    });
 }
 
 /// The number of files that were loaded so far.
 pub fn count() -> usize {
-    files().map_or(0, |files| files.values().filter(|file| !file.is_awaited).count())
+    with_record(|record| record.loads().count())
 }
 
-/// The files that were loaded so far.
+/// The files that were loaded so far, in the order of their origins.
 pub fn loaded() -> Vec<LoadedFile> {
-    files().map(|files| files.values().filter(|file| !file.is_awaited).cloned().collect()).unwrap_or_default()
+    let mut files: Vec<LoadedFile> = with_record(|record| record.loads().cloned().collect());
+    files.sort_by(|a, b| a.origin.cmp(&b.origin));
+    files
 }

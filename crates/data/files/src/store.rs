@@ -5,18 +5,18 @@
 //! process wins without any lock.
 
 use std::ffi::OsString;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{DirBuilderExt, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use crate::caller;
 use crate::file_state::Stamp;
+use crate::temporary;
 
 /// A larger file, such as a disk image, could fill the temporary folder, which is often in memory.
 const MAX_COPIED_BYTES: u64 = 256 << 20;
@@ -27,15 +27,17 @@ const COPY_ATTEMPTS: u32 = 3;
 const DESCRIPTION: &str = "entry.json";
 const CONTENT: &str = "content";
 
-/// The process that has created a temporary store, and its folder. Forks of that process must leave the folder alone.
-static TEMPORARY: OnceLock<(u32, PathBuf)> = OnceLock::new();
+/// The store that this process has created or joined.
+static STORE: OnceLock<io::Result<Store>> = OnceLock::new();
+/// Set if the store holds a snapshot, rather than only this process's restored and bundled files.
+static IS_SHARED: OnceLock<()> = OnceLock::new();
 
-pub(super) struct Store {
+pub(crate) struct Store {
     folder: PathBuf,
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Entry {
+pub(crate) struct Entry {
     /// The absolute path under which programs find the file.
     pub path: PathBuf,
     pub kind: Kind,
@@ -43,7 +45,7 @@ pub(super) struct Entry {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// The content is that of the file when it had this stamp. A missing file has no content.
     Copied(Stamp),
     /// The file couldn't be copied, so only its stamp can show a change.
@@ -54,11 +56,17 @@ pub(super) enum Kind {
 
 /// Something that has happened to a file since it was fixed.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Mark {
+pub(crate) enum Mark {
     /// The command itself has written to it.
     Written,
-    /// See [`super::Change::Reread`].
+    /// It has changed while one of the program's shell commands was running.
+    ChangedDuringCommand,
+    /// That command also named it.
+    ChangedByCommand,
+    /// See [`crate::snapshot::Change::Reread`].
     Reread,
+    /// See [`crate::snapshot::Change::Withheld`].
+    Withheld,
 }
 
 /// What a program finds at a restored path.
@@ -88,26 +96,32 @@ impl Entry {
 }
 
 impl Store {
-    /// Creates a store that only this user can read, and that's removed when this process exits.
-    pub fn create_temporary() -> io::Result<Store> {
-        extern "C" fn remove() {
-            if let Some((owner, folder)) = TEMPORARY.get()
-                && *owner == std::process::id()
-            {
-                // A remaining folder does no harm.
-                let _ = caller::as_host(|| fs::remove_dir_all(folder));
-            }
-        }
-        let name = format!("splay-files-{}-{:08x}", std::process::id(), rand::random::<u32>());
-        let folder = std::path::absolute(std::env::temp_dir().join(name))?;
-        DirBuilder::new().recursive(true).mode(0o700).create(&folder)?;
-        TEMPORARY.get_or_init(|| (std::process::id(), folder.clone()));
-        // SAFETY: the function lives as long as the process. Destructors wouldn't do, because interrupted commands call `exit`.
-        unsafe { libc::atexit(remove) };
-        Ok(Store { folder })
+    /// This process's store. The first call creates it.
+    pub fn get() -> io::Result<&'static Store> {
+        let store = STORE.get_or_init(|| temporary::create_folder().map(Store::open)).as_ref();
+        store.map_err(|error| io::Error::new(error.kind(), error.to_string()))
     }
 
-    pub fn open(folder: PathBuf) -> Store {
+    pub fn exists() -> bool {
+        STORE.get().is_some()
+    }
+
+    /// Starts to share a store: the one in `folder`, or else a new one.
+    pub fn share(folder: Option<PathBuf>) -> io::Result<()> {
+        if let Some(folder) = folder {
+            STORE.get_or_init(|| Ok(Store::open(folder)));
+        }
+        Store::get()?;
+        IS_SHARED.get_or_init(|| ());
+        Ok(())
+    }
+
+    /// `None`: the command has no snapshot.
+    pub fn shared() -> Option<&'static Store> {
+        IS_SHARED.get().and(STORE.get())?.as_ref().ok()
+    }
+
+    fn open(folder: PathBuf) -> Store {
         Store { folder }
     }
 
@@ -151,6 +165,23 @@ impl Store {
         }
     }
 
+    /// The names that a folder had when any process first asked. If none has, `list` supplies them.
+    pub fn fix_names(
+        &self,
+        path: &Path,
+        list: impl FnOnce() -> io::Result<Vec<OsString>>,
+    ) -> io::Result<Vec<OsString>> {
+        let shared = self.folder_of(path).with_extension("names");
+        if !shared.exists() {
+            let names = serde_json::to_vec(&list()?)?;
+            let own = self.private_folder()?;
+            fs::write(own.join(CONTENT), names)?;
+            // If another process was faster, its names count.
+            let _ = fs::rename(own, &shared);
+        }
+        Ok(serde_json::from_slice(&fs::read(shared.join(CONTENT))?)?)
+    }
+
     /// Creates an entry that other processes don't find.
     pub fn add_private(&self, path: &Path, content: Content<'_>) -> io::Result<Entry> {
         let entry = Entry { path: path.to_owned(), kind: Kind::Restored, folder: self.private_folder()? };
@@ -177,7 +208,10 @@ impl Store {
     fn file_of(&self, path: &Path, mark: Mark) -> PathBuf {
         self.folder_of(path).join(match mark {
             Mark::Written => "written",
+            Mark::ChangedDuringCommand => "during-command",
+            Mark::ChangedByCommand => "by-command",
             Mark::Reread => "reread",
+            Mark::Withheld => "withheld",
         })
     }
 

@@ -17,20 +17,18 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use splay_common::failure::Failure;
-use splay_common::opened_files::{self, Listing, OpenedFile, Stamp};
-use splay_common::pool::own_command;
-use splay_common::program_files::folder_of;
-use splay_common::{shipped, snapshot};
-pub use splay_machines::OPENED_FILES;
+
+use crate::bundled::path_in_apps;
+use crate::file_state::{Stamp, sha256_of};
+use crate::listing::Listing;
+use crate::paths::folder_of;
+use crate::snapshot;
+use crate::uses::OpenedFile;
 
 /// See the module.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -80,16 +78,6 @@ pub struct WorkingFolder {
 }
 
 impl WorkingFolder {
-    /// The command of a process that runs here, and leaves the list for [`ReadFiles::collect`] in `folder`.
-    pub fn command(&self, folder: &Path) -> Result<Command, Failure> {
-        let mut command = own_command()?;
-        opened_files::request(&mut command, &folder.join(OPENED_FILES));
-        if let Some(path) = &self.path {
-            command.current_dir(path);
-        }
-        Ok(command)
-    }
-
     fn resolve(&self, name: &Path) -> PathBuf {
         self.path.as_deref().unwrap_or(Path::new("")).join(name)
     }
@@ -117,31 +105,26 @@ impl WorkingFolder {
             (Stamp::Missing, _) => return (stamp, Content::Missing),
             (Stamp::Special, _) => return (stamp, Content::Unreadable),
             (_, Some((known, content))) if *known == stamp => return (stamp, content.clone()),
-            _ => hash(&path).map_or(Content::Unreadable, Content::Sha256),
+            _ => sha256_of(&path).map_or(Content::Unreadable, Content::Sha256),
         };
         hashes.insert(path, (stamp, content.clone()));
         (stamp, content)
     }
 }
 
-fn hash(path: &Path) -> io::Result<String> {
-    let (mut file, mut hasher) = (BufReader::new(File::open(path)?), Sha256::new());
-    while let part @ [_, ..] = file.fill_buf()? {
-        hasher.update(part);
-        let length = part.len();
-        file.consume(length);
-    }
-    Ok(hex::encode(hasher.finalize()))
-}
-
 impl ReadFiles {
-    /// Reads the list that the process of `program` has left in its `folder`. Files in that folder are no inputs.
-    pub fn collect(folder: &Path, program: &Path, working_folder: &WorkingFolder) -> ReadFiles {
+    /// Hashes the files that a process of `program` has opened. Those in the process's own `folder` are no inputs.
+    pub fn collect(
+        opened: Vec<OpenedFile>,
+        folder: &Path,
+        program: &Path,
+        working_folder: &WorkingFolder,
+    ) -> ReadFiles {
         let absolute = |path: &Path| std::path::absolute(working_folder.resolve(path)).unwrap_or_default();
         let own = absolute(folder);
         let is_input = |file: &OpenedFile| {
             let path = Path::new(&file.path);
-            path != program && !absolute(path).starts_with(&own) && shipped::path_in_apps(path).is_none()
+            path != program && !absolute(path).starts_with(&own) && path_in_apps(path).is_none()
         };
         let with_content = |file: OpenedFile| {
             let (stamp, content) = match file.stamp {
@@ -152,7 +135,7 @@ impl ReadFiles {
             let path = file.path.into_string().map_or_else(FileName::Bytes, FileName::Text);
             ReadFile { path, content, is_code: false }
         };
-        let files = opened_files::read(&folder.join(OPENED_FILES)).files.into_iter().filter(is_input);
+        let files = opened.into_iter().filter(is_input);
         let program_folder = folder_of(program).to_string_lossy().into_owned().into();
         ReadFiles { program_folder, files: files.map(with_content).collect() }
     }
@@ -179,7 +162,7 @@ impl ReadFiles {
             (moved.unwrap_or_else(|_| path.to_owned()), file)
         });
         // Release 0.4.0 has listed shipped files too.
-        all.filter(|(path, _)| shipped::path_in_apps(path).is_none())
+        all.filter(|(path, _)| path_in_apps(path).is_none())
     }
 
     /// The Lua files whose present version is another one than the run has loaded.
@@ -233,12 +216,12 @@ mod tests {
         let (program, working_folder) = (Path::new("app.lua"), WorkingFolder::default());
         let path = data.path().join(OsString::from_vec(b"caf\xe9".to_vec()));
         std::fs::write(&path, "abc").unwrap();
-        let files = vec![OpenedFile { path: path.clone().into(), stamp: Stamp::of(&path) }];
-        let list = opened_files::Inputs { files, ..Default::default() };
-        std::fs::write(run.path().join(OPENED_FILES), serde_json::to_vec(&list).unwrap()).unwrap();
+        let stamp = Stamp::of(&path);
         let collect = || {
+            let opened = vec![OpenedFile { path: path.clone().into(), stamp }];
             let stored =
-                serde_json::to_vec(&ReadFiles::collect(run.path(), program, &working_folder)).unwrap();
+                serde_json::to_vec(&ReadFiles::collect(opened, run.path(), program, &working_folder))
+                    .unwrap();
             serde_json::from_slice::<ReadFiles>(&stored).unwrap()
         };
         let in_time = collect();

@@ -3,8 +3,8 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
-use super::Stamp;
 use crate::caller;
+use crate::file_state::Stamp;
 
 /// Of a larger folder, only its own names count.
 const MAX_ENTRIES: usize = 10_000;
