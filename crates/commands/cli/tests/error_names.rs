@@ -142,6 +142,17 @@ fn the_terminal_shows_the_path_and_the_line() {
 }
 
 #[test]
+fn a_violation_shows_the_path() {
+    let workspace = study(
+        "require 'splay.base'
+         require 'splay.check'.always('fine', require 'lib.part')
+         events.run(function() events.sleep(1) end)",
+    );
+    let outcome = splay_in(&workspace, "", &["sim", &format!("{FOLDER}/app.lua")]).ended(1);
+    says(&outcome, &format!("{FOLDER}/lib/part.lua:1: raised"));
+}
+
+#[test]
 fn an_experiment_measures_the_same_by_its_full_path_and_in_its_archive() {
     let workspace = study(
         "require 'splay.base'

@@ -103,7 +103,11 @@ impl CheckTotals {
 }
 
 impl Ctx {
-    pub(crate) fn report_check(&self, check: CheckReport) {
+    pub(crate) fn report_check(&self, mut check: CheckReport) {
+        // No program sees this text again, so it can lead the user to the file.
+        if let CheckReport::Violated { message, .. } = &mut check {
+            *message = crate::vm::error_names::with_paths(message);
+        }
         let (instance, at) = (self.number(), self.driver().wall());
         self.report(Report::Check { instance, at, check: Box::new(check) });
     }
