@@ -277,7 +277,7 @@ function M.closest(nodes, id, count, metric)
     local found = core.closest(nodes, id, count, metric == plain_ring_distance)
     if found then return found end
   end
-  local far, sorted = {}, {}
+  local far, sorted = base.identity_table(), {}
   for i = 1, #nodes do
     local node = nodes[i]
     sorted[i], far[node] = node, metric(node.id, id)

@@ -2,19 +2,20 @@
 --- `events.synchronize`.
 
 local core = require "splay.events_core"
+local identity_table = require("splay.base_core").identity_table
 local pairs, pcall, setmetatable = pairs, pcall, setmetatable
 local wait, unlocked = core.wait, core.unlocked
 
 ---@class splay.locks
 local M = {}
 
--- Secure locks by the name of their holder.
+-- Secure locks by the name of their holder, and then by their `id`.
 local held
 
 local function on_ended(name, how)
   local locks = held[name]
   held[name] = nil
-  for lock in pairs(locks or {}) do
+  for _, lock in pairs(locks or {}) do
     if how == "error" or lock.secure == 2 then lock:unlock() end
   end
 end
@@ -32,7 +33,7 @@ local function remember(lock)
     held[name] = locks
     core.holds_lock()
   end
-  locks[lock] = true
+  locks[lock.id] = lock
 end
 
 --- `local lock = events.lock()`
@@ -82,7 +83,7 @@ end
 function Lock:unlock()
   self.inside = self.inside - 1
   local name = held and core.running()
-  if name and held[name] then held[name][self] = nil end
+  if name and held[name] then held[name][self.id] = nil end
   unlocked(self)
 end
 
@@ -145,7 +146,7 @@ end
 ---@return boolean ok true followed by the function's results, or false and "timeout"
 ---@return any ...
 function M.synchronize(f, timeout, what)
-  guards = guards or setmetatable({}, { __mode = "k" })
+  guards = guards or setmetatable(identity_table(), { __mode = "k" })
   if what == nil then what = f end
   local guard = guards[what]
   if not guard then

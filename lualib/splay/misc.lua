@@ -5,6 +5,7 @@
 ---
 --- Since: 0.1
 local core, lists = require "splay.misc_core", require "splay.lists_core"
+local identity_table = require("splay.base_core").identity_table
 
 local pairs, type, next = pairs, type, next
 local random, maxn = math.random, table.maxn
@@ -33,7 +34,7 @@ local function dup(t, path)
   local copy = {}
   for k, v in pairs(t) do
     if type(v) == "table" then
-      path = path or {}
+      path = path or identity_table()
       path[t] = copy
       copy[k] = path[v] or dup(v, path)
     else
@@ -64,7 +65,7 @@ end
 local function equal(a, b, path)
   if a == b then return true end
   if type(a) ~= "table" or type(b) ~= "table" then return false end
-  path = path or {}
+  path = path or identity_table()
   if path[a] == b then return true end
   path[a] = b
   for k, v in pairs(a) do

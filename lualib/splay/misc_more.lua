@@ -2,6 +2,7 @@
 --- by name. Programs reach them through `splay.misc`.
 local type, tostring, tonumber, pairs, select = type, tostring, tonumber, pairs, select
 local floor = math.floor
+local identity_table = require("splay.base_core").identity_table
 
 ---@class splay.misc
 local M = {}
@@ -214,7 +215,7 @@ end
 --- Errors: raises an error if the value is or contains a function, or a table that contains itself.
 ---@param v any a value that contains no functions or cycles
 ---@return string
-function M.stringify(v) return literal(v, {}) end
+function M.stringify(v) return literal(v, identity_table()) end
 
 --- Wraps a function so that its results are passed through `assert`.
 ---
@@ -396,7 +397,7 @@ end
 ---@return table set a set with the methods insert(value), remove(value), push(key, item) and
 --- pop(key)
 function M.set()
-  local places, queues = {}, {}
+  local places, queues = identity_table(), identity_table()
   local methods = {}
   function methods.insert(self, value)
     if places[value] then return end

@@ -252,7 +252,7 @@ function M.judge(settings)
   end
   local verdict = ok and "correct" or detail == "unfinished" and detail or "wrong"
   local line = ("%s %s: %s"):format(settings.what, verdict, text or "no reason given")
-  _G.print(line)
+  print(line)
   core.verdict(ok, line, not settings.stay)
   if settings.stay then return end
   local ended = type(detail) == "table" and detail or job.nodes

@@ -12,6 +12,7 @@
 -- Confined programs can also use `setfenv` and change `string`, `table` and `io`. Therefore, this
 -- file stores all functions in locals at load, and never returns a real file handle.
 local md5, tell = require("splay.md5_core").hex, require("splay.disk_core").tell
+local identity_table = require("splay.base_core").identity_table
 local real, real_remove, real_rename = io, os.remove, os.rename
 local real_open, real_execute = io.open, os.execute
 local type, tostring, pairs, ipairs, select = type, tostring, pairs, ipairs, select
@@ -52,7 +53,7 @@ local records = {}
 local files, used, descriptors = 0, 0, 0
 
 -- The state of each open file: {handle, record, position or nil, append}.
-local states = setmetatable({}, { __mode = "k" })
+local states = setmetatable(identity_table(), { __mode = "k" })
 local default_input, default_output
 local temporary = 0
 
@@ -143,7 +144,7 @@ local function recount()
   collectgarbage()
   descriptors, used = 0, 0
   for _, record in pairs(records) do used = used + record.size end
-  local seen = {}
+  local seen = identity_table()
   for _, state in pairs(states) do
     descriptors = descriptors + 1
     local record = state.record

@@ -6,6 +6,11 @@
 local core, base = require "splay.shared_state_core", require "splay.base_core"
 local own, own_modules, declare_module = base.own, base.own_modules, module
 local warn, keep_interpreter = core.warn, core.keep_interpreter
+local identity_table = base.identity_table
+-- A separate state doesn't run this file, so it must not call the program's replacements for these.
+local error, pairs, pcall, rawget, select = error, pairs, pcall, rawget, select
+local ipairs, setmetatable = ipairs, setmetatable
+local tonumber, tostring, type = tonumber, tostring, type
 
 -- LuaJIT looks for loaded modules in one place of the state. The call is a tail call, so that
 -- errors name the line of the program.
@@ -91,12 +96,10 @@ function _G.newproxy(model)
   set_environment(proxy, { companion })
   local own = own()
   if not own.proxies then
-    own.proxies, own.proxy_count = setmetatable({}, { __mode = "k" }), 0
+    own.proxies, own.proxy_count = setmetatable(identity_table(), { __mode = "k" }), 0
     own.finalise_proxies = finalise_proxies
   end
   own.proxy_count = own.proxy_count + 1
-  -- With the proxy itself as the key, the program's tables would have a different order than in a
-  -- separate state.
   own.proxies[companion] = own.proxy_count
   return proxy
 end

@@ -5,16 +5,17 @@
 -- The disk has the buffers of the files. So bytes that the program has not flushed are in no file
 -- when it is killed.
 local core = require "splay.disk_core"
+local identity_table = require("splay.base_core").identity_table
 local type, select, error, pcall, pairs = type, select, error, pcall, pairs
 local sub, format = string.sub, string.format
 
 -- By file: its number on the disk, and whether its buffer has bytes.
-local numbers = setmetatable({}, { __mode = "k" })
-local filled = setmetatable({}, { __mode = "k" })
+local numbers = setmetatable(identity_table(), { __mode = "k" })
+local filled = setmetatable(identity_table(), { __mode = "k" })
 -- By file without a number, such as a folder or a file that is only read: its name.
-local names = setmetatable({}, { __mode = "k" })
+local names = setmetatable(identity_table(), { __mode = "k" })
 -- Those of them that the program may have opened only to see whether they exist.
-local unread = setmetatable({}, { __mode = "k" })
+local unread = setmetatable(identity_table(), { __mode = "k" })
 
 -- The numbers of files that were garbage-collected without being closed. Their buffers stay on the
 -- disk until the program calls `collectgarbage()` or ends, so the collector can't change a run.

@@ -14,6 +14,8 @@
 --- Since: 0.1
 local M = {}
 
+local identity_table = require("splay.base_core").identity_table
+
 --- How long a test may run before it fails, in seconds. The default is 30.
 M.timeout = 30
 
@@ -58,7 +60,7 @@ end
 local function same(a, b, seen)
   if a == b then return true end
   if type(a) ~= "table" or type(b) ~= "table" then return a ~= a and b ~= b end
-  seen = seen or {}
+  seen = seen or identity_table()
   if seen[a] == b then return true end
   seen[a] = b
   for k, v in pairs(a) do

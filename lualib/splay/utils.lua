@@ -4,8 +4,7 @@
 --- Since: 0.1
 local M = {}
 
--- The program can replace `print`. In a shared state, a library has other globals than the program.
-local function print(text) _G.print(text) end
+local identity_table = require("splay.base_core").identity_table
 
 local by_call = { __call = function(nodes) return nodes end }
 
@@ -98,7 +97,7 @@ end
 ---@param value any
 ---@param indent string? text to prepend to each line
 function M.print_r(value, indent)
-  local path = {}
+  local path = identity_table()
   local function walk(t, margin)
     path[t] = true
     for _, k in ipairs(sorted_keys(t)) do

@@ -83,6 +83,7 @@ fn main() {
 fn patch_sources() {
     fs::write("splay_keys.h", include_str!("keys.h")).expect("the folder is writable");
     fs::write("splay_keys.c", include_str!("keys.c")).expect("the folder is writable");
+    fs::write("splay_frames.c", include_str!("frames.c")).expect("the folder is writable");
     for file in PatchSet::parse(include_str!("luajit.patch"), ParseOptions::unidiff()) {
         let file = file.expect("luajit.patch is a unified diff");
         let (FileOperation::Modify { modified: name, .. }, Some(patch)) =

@@ -62,6 +62,37 @@ void splay_assign_hash(global_State *g, cTValue *key) {
   splay_hash(gcV(key)) = (uint32_t)hash | 0x80000000u;
 }
 
+static LJ_AINLINE int has_string_with_hash(Node *slot, uint32_t hash) {
+  return tvisstr(&slot->key) && strV(&slot->key)->sid == hash;
+}
+
+/* Replaces the string in an empty slot by its hash, so that the collector can free it. Returns 0 if the string has to stay,
+ * because another one in the table has the same hash, and the two could then swap their slots. */
+int splay_forget_string(GCtab *t, Node *slot) {
+  uint32_t hash = strV(&slot->key)->sid;
+  Node *other;
+  for (other = hashmask(t, hash); other; other = nextnode(other)) {
+    if (other != slot && has_string_with_hash(other, hash)) return 0;
+  }
+  slot->key.u64 = splay_dead_key(hash);
+  return 1;
+}
+
+/* Puts a string that isn't in the table into the empty slot with its hash, if there is one, and returns that slot's value.
+ * It makes no difference whether the collector has already freed the slot's previous string. */
+TValue *splay_return_to_slot(lua_State *L, GCtab *t, cTValue *key) {
+  uint32_t hash = strV(key)->sid;
+  Node *slot;
+  for (slot = hashmask(t, hash); slot; slot = nextnode(slot)) {
+    if (tvisnil(&slot->val) && (slot->key.u64 == splay_dead_key(hash) || has_string_with_hash(slot, hash))) {
+      slot->key.u64 = key->u64;
+      lj_gc_anybarriert(L, t);
+      return &slot->val;
+    }
+  }
+  return NULL;
+}
+
 /* Returns the table that maps the running instance's printed objects to their numbers. The registry has it under
  * `-instance`. Nothing here runs the collector, which would shrink the buffer of `string.format`. */
 static GCtab *printed_objects(lua_State *L) {

@@ -9,6 +9,9 @@
  *
  * Both are keyed with the state's seed, which is secret except in simulations.
  *
+ * A removed key keeps its slot until the table is rebuilt, and gets it back if it returns. An equal string can return
+ * long after the collector has freed the first one, so the slot then remembers the string's hash.
+ *
  * Printing an object shows a number from a second counter instead of its address, so printing reorders nothing.
  * Instances that share a state each have their own counters.
  *
@@ -44,12 +47,23 @@ typedef struct SplayKeys {
  * came first. There are few of these objects, so it doesn't matter that they collide. */
 #define SPLAY_HASH_SHARED 1u
 
-/* The hash of an internal table that places objects by address, so that storing them advances no counter. Compiled code
- * doesn't know about these tables, so Lua code must never index them. */
+/* The hash of an internal table that places objects by address, so that storing them advances no counter. Nothing may
+ * depend on the order of such a table. The compiler gives up on code that indexes one, but doesn't guard against meeting
+ * one later, so a Lua expression that indexes these tables must never get an ordinary one. */
 #define SPLAY_HASH_BY_ADDRESS 2u
 
 /* Strings already have a field here, and all other keys have padding. */
 #define splay_hash(object) (((GCobj *)(object))->str.sid)
+
+/* What a slot holds once the collector has freed its key: a string's hash, or 0 for an object. This is a light userdata in
+ * the last segment, which no value equals. */
+#define splay_dead_key(hash) ((uint64_t)(LJ_KEYINDEX - 1) << 32 | (hash))
+
+/* Letters for the mode of `lua_loadx`. A program's main chunk makes no tail calls, so that its locals last as long as it
+ * runs (see frames.c). Stock bytecode is what LuaJIT compiles without this patch. */
+#define SPLAY_MODE_PROGRAM 'P'
+#define SPLAY_MODE_STOCK 'S'
+#define splay_has_mode(lexer, letter) ((lexer)->mode && strchr((lexer)->mode, letter))
 
 /* In a simulation, the compiler skips the few optimizations that can give a different result from the interpreter. */
 #define splay_must_match_interpreter(J) (J2G(J)->keys.is_simulated)

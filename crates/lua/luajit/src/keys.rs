@@ -31,7 +31,7 @@ assert_layout!(Counters {
 #[derive(Debug)]
 #[repr(C)]
 pub struct Keys {
-    seed: [u64; 2],
+    pub seed: [u64; 2],
     /// The counters in use. They start as `own`, and must stay alive for as long as they're here.
     pub counters: Cell<*const Counters>,
     pub own: Counters,

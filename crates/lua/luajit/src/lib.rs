@@ -4,7 +4,9 @@
 use std::ffi::c_char;
 use std::sync::atomic::{AtomicPtr, Ordering};
 
+pub mod frames;
 pub mod keys;
+mod maths;
 
 /// Opcodes, constants and offsets from LuaJIT's headers, under their C names. `GCtab_array` is the offset of that field.
 #[allow(non_upper_case_globals)]

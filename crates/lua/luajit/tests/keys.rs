@@ -1,7 +1,7 @@
 //! The order of `pairs` and printed identities depend only on the seed and on what the program has done to its tables.
 
 use std::alloc::{Layout, alloc, dealloc, realloc};
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::ffi::{CStr, CString, c_void};
 use std::hash::{DefaultHasher, Hasher};
 
@@ -196,6 +196,74 @@ fn a_string_that_returns_finds_its_old_slot_whether_or_not_it_was_collected() {
         end
         return table.concat(order, ' ')";
     assert!(run(Some(1), chunk, &[0]) == run(Some(1), chunk, &[1]));
+}
+
+#[test]
+fn removed_strings_are_freed() {
+    let chunk = "local sets = { {}, setmetatable({}, { __mode = 'k' }), setmetatable({}, { __mode = 'v' }) }
+        for number, set in ipairs(sets) do
+          for i = 1, 100 do set[('x'):rep(10000) .. number .. i] = true end
+          for key in pairs(set) do set[key] = nil end
+        end
+        collectgarbage()
+        return tostring(collectgarbage 'count')";
+    for seed in [Some(1), None] {
+        let kilobytes: f64 = run(seed, chunk, &[]).parse().unwrap();
+        assert!(kilobytes < 200.0, "{kilobytes} kB of the 3,000 are left");
+    }
+}
+
+/// An emptied slot only remembers a hash.
+#[test]
+fn strings_with_one_hash_find_the_same_slots_whether_or_not_they_were_collected() {
+    let seed = 1;
+    let key = hash_seed(seed);
+    let hash_of = |number: u32| {
+        let text = format!("key {number}");
+        // SAFETY: the text has this length.
+        unsafe { splay_siphash(&key, text.as_ptr(), text.len()) as u32 | 1 << 31 }
+    };
+    let mut numbers = HashMap::new();
+    let (first, second) =
+        (0..).find_map(|number| Some((numbers.insert(hash_of(number), number)?, number))).unwrap();
+    let chunk = "local collects, first, second = ...
+        local t, order, numbers = {}, {}, { first, second, first, second, 1, 2, 3 }
+        for round = 1, 3000 do
+          t['key ' .. numbers[math.random(7)]] = math.random(3) == 1 and round or nil
+          if round % 3 == 0 and collects == 1 then collectgarbage() end
+          for _, since in pairs(t) do order[#order + 1] = since end
+          if round % 30 == 0 then t = {} end
+        end
+        return table.concat(order, ' ')";
+    assert!(run(Some(seed), chunk, &[0, first, second]) == run(Some(seed), chunk, &[1, first, second]));
+}
+
+/// The key with which a state hashes its strings.
+fn hash_seed(seed: u64) -> [u64; 2] {
+    // SAFETY: the state is open until the end.
+    unsafe {
+        let state = splay_new_state(allocate, std::ptr::null_mut(), Some(&seed));
+        let key = (*splay_keys(state)).seed;
+        lua_close(state);
+        key
+    }
+}
+
+/// LuaJIT only gives up on a loop after about 60,000 iterations, which the generated programs don't reach.
+#[test]
+fn a_walk_that_the_compiler_gives_up_on_still_continues_from_its_slot() {
+    let chunk = "if ... == 0 then jit.off() end
+        local visits = 0
+        for round = 1, 20000 do
+          local t, added = { a = 1, b = 2, c = 3, d = 4 }, 0
+          for key, value in pairs(t) do
+            visits = (visits * 7 + (function() return value end)()) % 1000003
+            added = added + 1
+            if added < 6 then t[key .. round % 10] = added end
+          end
+        end
+        return tostring(visits)";
+    assert_eq!(run(Some(1), chunk, &[0]), run(Some(1), chunk, &[1]));
 }
 
 #[test]

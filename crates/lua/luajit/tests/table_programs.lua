@@ -43,6 +43,14 @@ local statements = {
   function()
     return (("if r(50) == 1 then for k in pairs(T) do T[k] = nil end end"):gsub("T", name()))
   end,
+  function() return ("resume_walker(%s)"):format(pick { "a", "b" }) end,
+  function() return ("resume_walker(%s)"):format(pick { "a", "b" }) end,
+  function() return ('note(pcall(after, %s, "k" .. r(24)))'):format(name()) end,
+  function()
+    return (("do local left = 30 for _, v in pairs(T) do note(v) left = left - 1 "
+      .. "if left == 0 then break elseif r(8) == 1 then T[K] = i end end end")
+      :gsub("[TK]", { T = name(), K = key() }))
+  end,
 }
 
 local body = {}
@@ -54,6 +62,31 @@ local constant1, constant2, constant3 = new(), new(), new()
 for i = 1, 12 do objects[i] = new() end
 local function three(x, y) return x, y, x end
 local function list(...) return { ... } end
+local function after(t, key)
+  for _ = 1, 3 do key = next(t, key) end
+  note(t[key])
+end
+-- These walks wait, while the other statements change their tables.
+local walks = {
+  function(t) for _, v in pairs(t) do note(v) coroutine.yield() end end,
+  function(t) for _, v in next, t do note(v) coroutine.yield() end end,
+  function(t)
+    for _, v in pairs(t) do
+      -- The compiler can't compile a closure, so it gives up on this loop.
+      note((function() return v end)())
+      if r(4) == 1 then coroutine.yield() end
+    end
+  end,
+}
+local walkers = {}
+local function resume_walker(t)
+  for kind, walk in ipairs(walks) do
+    if not walkers[kind] or coroutine.status(walkers[kind]) == "dead" then
+      walkers[kind] = coroutine.create(walk)
+    end
+    note((coroutine.resume(walkers[kind], t)))
+  end
+end
 local function step(i)
   local t = {}
   ]] .. table.concat(body, "\n  ") .. "\n" .. [[

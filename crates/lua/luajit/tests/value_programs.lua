@@ -17,7 +17,7 @@ local numbers = {
   "N - N + N", "math.floor(N)", "math.ceil(N)", "math.abs(N)", "math.sqrt(N)", "math.min(N, N)",
   "math.max(N, N, N)", "math.log(N)", "math.log(N, N)", "math.log10(N)", "math.exp(N)",
   "math.sin(N)", "math.atan2(N, N)", "math.fmod(N, N)", "math.modf(N)", "select(2, math.modf(N))",
-  "math.ldexp(N, I)", "math.pow(N, N)", "math.deg(N)", "N < N and 1 or 2",
+  "math.ldexp(N, N)", "math.pow(N, N)", "math.deg(N)", "N < N and 1 or 2",
   "not (N >= N) and 1 or 2", "N == N and 1 or 2", "#S", "tonumber(S) or 4", "bit.tobit(N)",
   "bit.band(N, N)", "bit.bxor(N, N)", "bit.bor(N + N, 0)", "bit.lshift(N, N)", "bit.rshift(N, N)",
   "bit.arshift(N, I)", "bit.rol(N, N)", "bit.bnot(N)", "S:byte(I) or 5", "S:byte(N) or 5",

@@ -71,8 +71,7 @@ pub unsafe fn compute_in_copy(seconds: u32, compute: impl FnOnce() -> Vec<u8>) -
     let (mut reader, mut writer) = io::pipe()?;
     // SAFETY: as promised by the caller.
     let Some(copy) = (unsafe { fork_unchecked() })? else {
-        // SAFETY: only sets a timer.
-        unsafe { libc::alarm(seconds) };
+        restart_time_limit(seconds);
         drop(reader);
         let result = isolation::isolate(&SingleThread(()), writer.as_raw_fd())
             .and_then(|()| catch_unwind(AssertUnwindSafe(compute)).map_err(|_| io::Error::other("a panic")));
@@ -88,6 +87,12 @@ pub unsafe fn compute_in_copy(seconds: u32, compute: impl FnOnce() -> Vec<u8>) -
         Some(_) => Err(io::Error::other(String::from_utf8_lossy(&answer))),
         None => Err(io::Error::other(format!("no result within {seconds} s"))),
     }
+}
+
+/// Gives the running [copy](compute_in_copy) this much time from now on.
+pub fn restart_time_limit(seconds: u32) {
+    // SAFETY: only sets a timer.
+    unsafe { libc::alarm(seconds) };
 }
 
 #[cfg(test)]

@@ -39,7 +39,7 @@ use lookahead::Lookahead;
 pub use orders::{ScenarioEngine, apply};
 use processor::UnchargedRuns;
 use rounds::Rounds;
-pub use selection::CONDITIONS_CHECK;
+pub use selection::{CONDITIONS_CHECK, Selection};
 pub use spawn::{NewWorker, SpawnedWorker, spawn};
 use watcher::Watch;
 pub use watcher::{LookPlan, StateWatcher};

@@ -14,7 +14,7 @@ const RECORDINGS: [(&str, &str); 5] = [
     ("cyclon", "1149 edc86d83b9054ef17911a13d5fdbe47e"),
     ("kademlia", "3888 90007e5bed1abddbf1f76b58c39514fe"),
     ("pastry", "3870 8f4de777246fe70be40cee3ba01c9bde"),
-    ("vivaldi", "14203 ba6ac422d92602d22be62d140315fde4"),
+    ("vivaldi", "14203 a8b804f454e2ea91cb083d7c1d72d8d2"),
 ];
 
 #[test]

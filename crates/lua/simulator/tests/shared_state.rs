@@ -134,7 +134,8 @@ fn instances_have_the_same_library_functions() {
           print(rawget(library, "owner"))
           library.owner = job.position
         end
-        -- They are no way to the machine for a program in the sandbox.
+        -- They give a program nothing that it has lost, as it does in the sandbox.
+        os, io, require, debug, job = nil
         for _, shared in ipairs { misc.dup, misc.shuffle, dht.closest } do
           local globals = getfenv(shared)
           print(globals.os or globals.io or globals.require or globals.debug or globals.job)

@@ -1,8 +1,12 @@
 //! Things that must not change a result: the engine, the sandbox, the size, the collector, observers and further checks.
 
+mod file_locals;
 mod heaps;
 mod job_fields;
+mod library_keys;
+mod maths;
 mod probes;
+mod replacements;
 mod table;
 
 use std::fs;

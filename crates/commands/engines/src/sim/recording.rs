@@ -91,7 +91,7 @@ pub fn build() -> String {
 
 /// A hash of the compiled main file of the application.
 pub fn fingerprint(program: &Program) -> String {
-    format!("{:032x}", splay_simulator::recording::hash(&program.bytecode))
+    format!("{:032x}", splay_simulator::recording::hash(&program.stock_bytecode()))
 }
 
 #[derive(Serialize, Deserialize)]

@@ -25,6 +25,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"level", level),
                 (c"common", common),
                 (c"own", own),
+                (c"identity_table", identity_table),
                 (c"close_dropped_sockets", close_dropped_sockets),
                 (c"is_node", is_node),
                 (c"globals", globals),
@@ -185,6 +186,12 @@ native! {
     fn common(cx, stack) {
         stack.set_top(2);
         cx.push_common(stack)?;
+        Ok(Return::Values(1))
+    }
+
+    /// `identity_table()`: a table whose keys can be objects without changing the order of the program's tables.
+    fn identity_table(_cx, stack) {
+        stack.new_identity_table();
         Ok(Return::Values(1))
     }
 

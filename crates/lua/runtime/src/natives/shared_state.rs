@@ -76,7 +76,6 @@ native! {
     fn on_collection(cx, stack) {
         stack.set_top(2);
         stack.new_userdata(0);
-        stack.hash_by_address();
         stack.new_table(2, 0);
         for index in 1..=2 {
             stack.push_value(index);

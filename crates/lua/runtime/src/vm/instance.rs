@@ -14,7 +14,7 @@ use crate::BUILTINS;
 use crate::host::{EndReason, InstanceConfig, InstanceMode, InstanceNumber, Report, ResourceUsage};
 use crate::program::Program;
 use crate::vm::ctx::{Ctx, MainChunk};
-use crate::vm::loading::libraries;
+use crate::vm::loading::libraries::{self, ChunkKind};
 use crate::vm::loading::package;
 use crate::vm::raw::depth;
 use crate::vm::raw::memory::Heap;
@@ -279,6 +279,7 @@ impl Instance {
         if let Some(disk) = self.context.disk() {
             disk.kill_program();
         }
+        self.context.totals.is_in_copy.set(true);
         // SAFETY: the state is open and between two resumes.
         unsafe { ffi::lua_gc(self.context.main, ffi::LUA_GCSTOP, 0) };
     }
@@ -379,9 +380,13 @@ impl Drop for Instance {
 
 /// Compiles a chunk on a state of its own.
 pub fn compile_in_new_state(name: &str, source: &[u8]) -> Result<Vec<u8>, String> {
+    compile_as(ChunkKind::Module, name, source)
+}
+
+pub(in crate::vm) fn compile_as(kind: ChunkKind, name: &str, source: &[u8]) -> Result<Vec<u8>, String> {
     let heap = Heap::open(None).ok_or("no memory for another Lua state")?;
     // SAFETY: the state lives until the end of this function.
     let stack = unsafe { Stack::from_raw(heap.state()) };
-    let bytecode = libraries::compile(stack, name, source)?;
+    let bytecode = libraries::compile(stack, name, source, kind)?;
     Ok(templates::with_room(&bytecode).unwrap_or(bytecode))
 }

@@ -27,7 +27,7 @@ pub use inspection::inspect::ThreadInfo;
 pub use instance::Instance;
 pub use instance::compile_in_new_state;
 pub use loading::error_names;
-pub use loading::libraries::{BYTECODE, NativeModule, compile, suggest_library};
+pub use loading::libraries::{BYTECODE, NativeModule, suggest_library};
 pub(crate) use loading::libraries::{
     is_library, is_offered, load_file, load_source, push_library, search_embedded,
 };

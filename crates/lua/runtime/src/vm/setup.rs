@@ -1,6 +1,6 @@
 //! The data that many instances of a worker have in common: their program, and the connections to their worker.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -9,6 +9,7 @@ use splay_drivers::driver::Driver;
 use crate::host::{InstanceConfig, InstanceMode, Report};
 use crate::program::Program;
 use crate::vm::loading::package::KnownModules;
+use crate::vm::raw::layout::FileUpvalue;
 use crate::vm::reporting::counters::WorkerTotals;
 use crate::vm::sharing::loans::Loans;
 
@@ -25,6 +26,8 @@ pub struct Setup {
     /// The libraries that instances in a shared state need no copies of.
     pub(super) loans: Loans,
     pub(super) modules: KnownModules,
+    /// The upvalues of the program's functions that are locals of its file, once somebody has asked.
+    pub(super) file_upvalues: OnceCell<Vec<FileUpvalue>>,
 }
 
 impl Setup {
@@ -46,6 +49,7 @@ impl Setup {
             totals,
             loans: Loans::default(),
             modules: KnownModules::default(),
+            file_upvalues: OnceCell::new(),
         }
     }
 

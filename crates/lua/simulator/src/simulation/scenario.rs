@@ -40,7 +40,11 @@ impl Simulation {
                     events.into_iter().for_each(|event| self.apply_churn(event));
                 }
                 Some(Due::Question(question)) => {
-                    if let Some(warning) = self.scenario.answer(self.worker.select(&question, instances)) {
+                    let selection = self.worker.select(&question, instances);
+                    for warning in selection.warnings(&question) {
+                        self.worker.warn(warning);
+                    }
+                    if let Some(warning) = self.scenario.answer(selection.matches()) {
                         self.worker.warn(warning);
                     }
                 }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 
 use splay_runtime::host::{InstanceNumber, Report};
+use splay_runtime::worker::Selection;
 
 /// Live nodes at the beginning of each fault, shared by the workers of one run.
 #[derive(Debug, Default)]
@@ -32,8 +33,7 @@ struct State {
 #[derive(Debug, Default)]
 struct Answer {
     workers: BTreeSet<u32>,
-    matches: BTreeSet<InstanceNumber>,
-    has_failed: bool,
+    selection: Selection,
 }
 
 /// Keeps the other workers waiting for one worker's answers, until it is dropped.
@@ -73,24 +73,23 @@ impl FaultTargets {
         state.live_at_start[fault].to_vec()
     }
 
-    /// Adds a worker's matches for a question, numbered from 0; `None`: the expression failed.
-    pub(super) fn add_answer(&self, question: usize, worker: u32, matches: Option<Vec<InstanceNumber>>) {
+    /// Adds a worker's matches for a question, numbered from 0.
+    pub(super) fn add_answer(&self, question: usize, worker: u32, selection: Selection) {
         let answers = &mut self.state().answers;
         answers.resize_with(answers.len().max(question + 1), Answer::default);
         let answer = &mut answers[question];
         answer.workers.insert(worker);
-        answer.has_failed |= matches.is_none();
-        answer.matches.extend(matches.into_iter().flatten());
+        answer.selection.add(selection);
     }
 
     /// The matches of all `workers`, as soon as each has answered or finished.
-    pub(super) fn whole_answer(&self, question: usize, workers: u32) -> Poll<Option<Vec<InstanceNumber>>> {
+    pub(super) fn whole_answer(&self, question: usize, workers: u32) -> Poll<Selection> {
         let state = self.state();
         let answer = &state.answers[question];
         if answer.workers.union(&state.finished).count() < workers as usize {
             return Poll::Pending;
         }
-        Poll::Ready((!answer.has_failed).then(|| answer.matches.iter().copied().collect()))
+        Poll::Ready(answer.selection.clone())
     }
 
     /// True for the first worker that asks to report a change: a beginning or an end, numbered from 0.

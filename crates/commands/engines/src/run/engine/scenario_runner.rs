@@ -216,9 +216,15 @@ impl ScenarioRunner<'_> {
             let own = self.worker.select(question, self.starts.len() as u32);
             targets.add_answer(self.questions, self.share.index, own);
         }
-        let Poll::Ready(matches) = targets.whole_answer(self.questions, self.share.workers) else { return };
+        let Poll::Ready(selection) = targets.whole_answer(self.questions, self.share.workers) else { return };
         (self.questions, self.awaits_answers) = (self.questions + 1, false);
-        if let Some(warning) = self.scenario.answer(matches) {
+        for warning in selection.warnings(question) {
+            if targets.first_report(self.fault_changes) {
+                self.worker.warn(warning);
+            }
+            self.fault_changes += 1;
+        }
+        if let Some(warning) = self.scenario.answer(selection.matches()) {
             if targets.first_report(self.fault_changes) {
                 self.worker.warn(warning);
             }

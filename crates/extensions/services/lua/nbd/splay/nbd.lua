@@ -113,7 +113,7 @@ Server.__index = Server
 function Server:close()
   self.listener:close()
   if self.path then os.remove(self.path) end
-  for conn in pairs(self.clients) do conn.session:close() end
+  for _, conn in pairs(self.clients) do conn.session:close() end
 end
 
 local function connected(server, sock)
@@ -122,11 +122,11 @@ local function connected(server, sock)
   local session = core.session(sock, server.names, server.tls)
   if not session then return sock:close() end
   conn.session = session
-  server.clients[conn] = true
+  server.clients[conn.number] = conn
   server.connections = server.connections + 1
   thread(function()
     connection.serve(conn)
-    server.clients[conn] = nil
+    server.clients[conn.number] = nil
     server.connections = server.connections - 1
   end)
 end

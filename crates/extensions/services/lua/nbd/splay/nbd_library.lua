@@ -126,7 +126,7 @@ end
 
 -- LuaJIT discards the exit status of a pipe's command, so the shell leaves it in a file. The file
 -- has no name, so nothing is left behind if the script never closes the pipe.
-local status_files = setmetatable({}, { __mode = "k" })
+local status_files = setmetatable(require("splay.base_core").identity_table(), { __mode = "k" })
 
 local function popen(command, mode)
   local path = os.tmpname()

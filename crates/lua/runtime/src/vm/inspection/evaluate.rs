@@ -241,7 +241,7 @@ fn push_chunk(stack: Stack, code: &str) -> Result<(), String> {
         Err(_) => load_source(stack, CHUNK, code.as_bytes()).map(|()| code)?,
         Ok(()) => &expression,
     };
-    stack.context().show_file_locals(stack, CHUNK, source)
+    stack.context().show_file_locals(stack, CHUNK, source).map(drop)
 }
 
 /// Returns the code as a chunk that returns its value, and whether it can only be an expression (`= 1 + 1`).

@@ -1,22 +1,17 @@
 //! Describes the threads and timers of a paused instance for people: the reason and the place of each wait.
 //! Changes nothing that a program could notice.
 
-use std::ffi::CStr;
 use std::time::Duration;
 
-use mlua::ffi;
-use splay_scheduler::threads::ThreadStatus;
+use splay_luajit::frames::splay_push_variable;
+use splay_scheduler::threads::{ThreadId, ThreadStatus};
 use splay_scheduler::timers::TimerId;
 
 use super::show::show;
 use crate::vm::ctx::{Ctx, TimerTarget};
 use crate::vm::instance::Instance;
 use crate::vm::parts::MAIN_THREAD;
-use crate::vm::raw::stack::State;
 use crate::vm::running::run::name_of;
-
-/// The prelude carries requests through nested coroutines. Its frames are left out.
-const PRELUDE: &str = "splay/prelude.lua";
 
 /// A thread, as shown to people.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,14 +51,9 @@ impl Ctx {
     }
 
     fn describe_threads(&self) -> Vec<ThreadInfo> {
-        let seen: Vec<_> = {
-            let threads = self.threads().borrow();
-            threads
-                .iter()
-                .map(|(id, thread)| (id, thread.status, thread.timer, thread.coroutine.state))
-                .collect()
-        };
-        let look = |(id, status, timer, coroutine): (_, _, _, State)| {
+        let seen: Vec<_> =
+            self.threads().borrow().iter().map(|(id, thread)| (id, thread.status, thread.timer)).collect();
+        let look = |(id, status, timer)| {
             let main = id == MAIN_THREAD;
             let doing = match status {
                 _ if main && self.is_unstarted() => "has not run yet".to_owned(),
@@ -75,51 +65,30 @@ impl Ctx {
                 ThreadStatus::Event(slot) => format!("waits for the event {}", self.event_name(slot)),
                 ThreadStatus::Request => "waits for the network".to_owned(),
             };
-            let frames = if coroutine.is_null() { String::new() } else { self.traceback(coroutine, "") };
-            let frames = frames.lines().filter_map(|line| line.strip_prefix('\t'));
-            let frames = frames.filter(|line| !line.starts_with(PRELUDE) && !line.starts_with("[C]"));
-            let frames = frames.map(str::to_owned).collect();
-            let locals = if coroutine.is_null() { Vec::new() } else { self.locals(coroutine) };
+            let (frames, locals) = self.frames_and_locals(id);
             ThreadInfo { name: name_of(id), main, doing, until: self.deadline_of(timer), frames, locals }
         };
         seen.into_iter().map(look).collect()
     }
 
-    /// The local variables of the function that a waiting thread is in, not of those of libraries that it called.
-    fn locals(&self, coroutine: State) -> Vec<String> {
+    fn frames_and_locals(&self, thread: ThreadId) -> (Vec<String>, Vec<String>) {
         let main = self.main_stack();
+        main.reserve(4);
+        let backtrace = self.push_variables(main, thread);
+        let variables = main.top();
         let mut locals = Vec::new();
-        // SAFETY: the coroutine is alive and does not run. Each value that is pushed is moved to the main stack.
-        unsafe {
-            let mut info: ffi::lua_Debug = std::mem::zeroed();
-            let mut level = 0;
-            while ffi::lua_getstack(coroutine, level, &mut info) == 1 {
-                level += 1;
-                ffi::lua_getinfo(coroutine, c"S".as_ptr(), &mut info);
-                let source = CStr::from_ptr(info.source).to_string_lossy();
-                if !source.starts_with('@') || source.starts_with("@splay/") {
-                    continue;
-                }
-                let mut number = 1;
-                while let name = ffi::lua_getlocal(coroutine, &info, number)
-                    && !name.is_null()
-                {
-                    number += 1;
-                    ffi::lua_xmove(coroutine, self.main, 1);
-                    let name = CStr::from_ptr(name).to_string_lossy();
-                    // Others are temporary values.
-                    if !name.starts_with('(') {
-                        let text = show(main, -1);
-                        let (first, more) =
-                            text.split_once('\n').map_or((&text[..], ""), |(first, _)| (first, " ..."));
-                        locals.push(format!("{name} = {first}{more}"));
-                    }
-                    main.pop(1);
-                }
-                break;
-            }
+        for (name, index) in backtrace.innermost_locals() {
+            // SAFETY: the array has the variables of this backtrace.
+            unsafe { splay_push_variable(main.raw(), variables, index) };
+            let text = show(main, -1);
+            main.pop(1);
+            locals.push(match text.split_once('\n') {
+                Some((first, _)) => format!("{name} = {first} ..."),
+                None => format!("{name} = {text}"),
+            });
         }
-        locals
+        main.pop(1);
+        (backtrace.lines.clone(), locals)
     }
 
     fn timers(&self) -> Vec<(Duration, String)> {

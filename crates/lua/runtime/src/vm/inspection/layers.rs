@@ -58,7 +58,7 @@ impl Ctx {
             !function.chunk_name().starts_with(b"@splay/") && variables(function).any(is_mark)
         };
         let mut functions: Vec<&Function> =
-            self.own_functions().map(|(_, function)| function).filter(is_own).collect();
+            self.own_functions().into_iter().map(|(_, function)| function).filter(is_own).collect();
         let mut found = BTreeMap::new();
         while let Some(function) = functions.pop() {
             for (name, value) in variables(function) {

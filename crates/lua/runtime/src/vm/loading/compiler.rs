@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 
 use splay_files::code;
 
+use super::libraries::ChunkKind;
 use crate::program::{Program, ProgramError};
+use crate::vm::instance::compile_as;
 
 impl Program {
     /// Reads and compiles a file.
@@ -34,18 +36,25 @@ impl Program {
             return Err(ProgramError::Syntax { message });
         }
         let prepared = splay_compat::prepare(source);
-        let bytecode =
-            crate::vm::compile_in_new_state(&format!("@{name}"), &prepared).map_err(|message| {
-                let message = match unwanted_character(&message, source) {
-                    Some(hint) => format!("{message} ({hint})"),
-                    None => message,
-                };
-                ProgramError::Syntax { message }
-            })?;
+        let bytecode = compile_as(ChunkKind::Program, &format!("@{name}"), &prepared).map_err(|message| {
+            let message = match unwanted_character(&message, source) {
+                Some(hint) => format!("{message} ({hint})"),
+                None => message,
+            };
+            ProgramError::Syntax { message }
+        })?;
         let precompiled = prepared.first() == Some(&crate::vm::BYTECODE);
         let requires = crate::requires::required(source).names;
         let text = if precompiled { Vec::new() } else { prepared.into_owned() };
         Ok(Program { name: name.to_owned(), directory, bytecode, text, precompiled, requires })
+    }
+
+    /// The bytecode by which the recordings of all releases recognize this program.
+    pub fn stock_bytecode(&self) -> Vec<u8> {
+        if self.precompiled {
+            return self.bytecode.clone();
+        }
+        compile_as(ChunkKind::Stock, &format!("@{}", self.name), &self.text).expect("it has compiled before")
     }
 }
 

@@ -1,7 +1,7 @@
 //! The libraries that a program can require: native modules, and embedded Lua files, which are compiled once
 //! per process. [`super::package`] has the other modules.
 
-use std::ffi::CString;
+use std::ffi::{CString, c_char, c_int};
 use std::fmt::Display;
 use std::path::Path;
 use std::sync::OnceLock;
@@ -18,7 +18,7 @@ use crate::native;
 use crate::registry::{earlier_libraries, native_modules, part, sources};
 use crate::vm::ctx::Ctx;
 use crate::vm::raw::native::{NativeError, Return};
-use crate::vm::raw::stack::{LuaType, Stack};
+use crate::vm::raw::stack::{LuaType, Stack, State};
 use crate::vm::sharing::shared::SharedInstance;
 
 /// A native module: its name for `require`, and a function that pushes its table.
@@ -42,14 +42,43 @@ const LIBRARY_PREFIX: &[u8] = b"local require=...;";
 /// Libraries that a sandboxed program may not require, because the sandbox has set them up.
 const OUTSIDE_SANDBOX: &[&str] = &["splay.restricted_io"];
 
+unsafe extern "C-unwind" {
+    /// `mlua` has a function of this name that doesn't pass the mode on.
+    fn luaL_loadbufferx(
+        state: State,
+        source: *const c_char,
+        length: usize,
+        name: *const c_char,
+        mode: *const c_char,
+    ) -> c_int;
+}
+
+/// What a chunk is compiled for. `keys.h` in `splay-luajit` has the differences.
+#[derive(Debug, Clone, Copy)]
+pub enum ChunkKind {
+    Module,
+    Program,
+    /// The bytecode of an unpatched LuaJIT.
+    Stock,
+}
+
 /// Compiles Lua source to LuaJIT bytecode with line information, on a state that is used for nothing else. The error is
 /// LuaJIT's `file:line: message`.
 ///
 /// Equal sources give equal bytecode. That needs `string.dump` with the mode `d`, which sorts the keys of constant tables.
 /// Otherwise their order would depend on the secret seed of the state that compiled them.
-pub fn compile(stack: Stack, name: &str, source: &[u8]) -> Result<Vec<u8>, String> {
+pub fn compile(stack: Stack, name: &str, source: &[u8], kind: ChunkKind) -> Result<Vec<u8>, String> {
     let chunk = CString::new(name).map_err(|_| format!("{name:?} contains a zero byte"))?;
-    if !stack.load(source, &chunk) {
+    let mode = match kind {
+        ChunkKind::Module => c"bt",
+        ChunkKind::Program => c"btP",
+        ChunkKind::Stock => c"btS",
+    };
+    // SAFETY: the state is valid, and the source has this length.
+    let status = unsafe {
+        luaL_loadbufferx(stack.raw(), source.as_ptr().cast(), source.len(), chunk.as_ptr(), mode.as_ptr())
+    };
+    if status != ffi::LUA_OK {
         let message = stack.text(-1).unwrap_or_default();
         stack.pop(1);
         return Err(message);
@@ -275,6 +304,7 @@ pub(crate) fn load_source(stack: Stack, name: &str, source: &[u8]) -> Result<(),
     }
     end_loans(stack);
     if stack.load(&prepared, &chunk_name(&name)) {
+        stack.context().expect_replacements_by_chunk(stack);
         return Ok(());
     }
     let message = stack.text(-1).unwrap_or_default();
@@ -292,6 +322,9 @@ native! {
             cx.end_loan(stack, global);
         }
         let _library = stack.setting_up_library();
+        let _originals = cx.member.as_ref().and_then(|member| {
+            Some(member.standard()?.with_originals(member, &stack.bytes(1)?))
+        });
         stack.push_value(ffi::lua_upvalueindex(1));
         push_require(stack);
         stack.call(1, 1);

@@ -7,7 +7,7 @@
 
 use std::ffi::c_void;
 
-use splay_luajit::headers::SPLAY_HASH_SHARED;
+use splay_luajit::headers::{SPLAY_HASH_BY_ADDRESS, SPLAY_HASH_SHARED};
 pub(in crate::vm) use splay_luajit::keys::{Counters, Keys};
 use splay_luajit::keys::{splay_copy_keys_of_top, splay_identity_of_top, splay_keys, splay_set_hash_of_top};
 
@@ -71,12 +71,11 @@ impl<'a> Stack<'a> {
         }
     }
 
-    /// Lets the new userdata on top become a key without advancing a counter. Programs must never see it.
-    pub(crate) fn hash_by_address(self) {
-        assert_eq!(self.kind(-1), LuaType::Userdata);
-        let hash = (self.pointer(-1).addr() / size_of::<u64>()) as u32 | 1 << 31;
+    /// Pushes a table in which objects can be keys without advancing a counter. `keys.h` says how it may be used.
+    pub(crate) fn new_identity_table(self) {
+        self.new_table(0, 0);
         // SAFETY: the value on top is an object.
-        unsafe { splay_set_hash_of_top(self.raw(), hash) };
+        unsafe { splay_set_hash_of_top(self.raw(), SPLAY_HASH_BY_ADDRESS) };
     }
 
     /// Pushes a table with the same keys, in the same order, as the table on top. The caller must set all of its values.

@@ -15,7 +15,7 @@ mod userdata;
 use std::slice;
 
 use splay_luajit::assert_layout;
-use splay_luajit::headers::{self, CALL, RET0, UCLO};
+use splay_luajit::headers::{self, CALL};
 
 use super::stack::{LuaType, State};
 pub(in crate::vm) use collector::{CollectorState, Object, Phase};
@@ -82,27 +82,6 @@ impl Thread {
     pub(in crate::vm) unsafe fn set_globals(state: State, globals: *const Table) {
         // SAFETY: as promised by the caller.
         unsafe { (*state.cast::<Thread>()).globals = globals }
-    }
-
-    /// The local variables of the Lua function that has called the running native one, if it returns after that call.
-    ///
-    /// # Safety
-    /// A native function runs on this coroutine, whose stack does not move while the slots are used.
-    pub(in crate::vm) unsafe fn locals_of_ending_caller<'a>(&self) -> Option<&'a [Slot]> {
-        // SAFETY: see `wants_results`. The call names the register of the function, after which its frame begins.
-        unsafe {
-            let link = (*self.base.sub(1)).0;
-            let next: *const [u8; 4] = std::ptr::with_exposed_provenance(link as usize);
-            let [CALL, register, ..] = (link & FRAME_KIND == 0).then(|| *next.sub(1))? else { return None };
-            let last = match *next {
-                [UCLO, _, low, high] => {
-                    *next.offset(u16::from_le_bytes([low, high]) as isize - JUMP_BIAS + 1)
-                }
-                other => other,
-            };
-            (last[0] == RET0)
-                .then(|| slice::from_raw_parts(self.base.sub(2 + usize::from(register)), register.into()))
-        }
     }
 
     /// The whole stack, with its free slots.
@@ -251,9 +230,6 @@ assert_layout!(Text {
     hash: GCstr_hash,
     length: GCstr_len,
 } size = GCstr_SIZE);
-
-/// An instruction jumps by its operand minus this bias.
-const JUMP_BIAS: isize = headers::BCBIAS_J;
 
 /// `LJ_GC_FIXED`: the collector never frees an object with this mark.
 const FIXED: u8 = headers::LJ_GC_FIXED;

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustc_hash::FxHashSet;
 use splay_drivers::driver::Driver;
 use splay_model::NodeLists;
 use splay_model::processor::CpuModel;
@@ -41,10 +42,14 @@ pub struct InstanceCounters {
 pub struct WorkerTotals {
     /// Each wait of a thread brings a full collection. Tests find objects that nothing keeps alive in this way.
     pub collects_at_waits: bool,
+    /// This is a copy of the process that only looks at the instances, and whose collectors are stopped.
+    pub(crate) is_in_copy: Cell<bool>,
     /// In a simulation, the seed that decides the order of `pairs`.
     pub table_seed: Cell<u64>,
     /// Instances that a simulation has opened so far, including restarts.
     pub(crate) simulated_instances: Cell<u32>,
+    /// In a simulation, the nodes that have ended and haven't started again.
+    pub(crate) stopped: RefCell<FxHashSet<u32>>,
     /// Tables that the instances have for the entries of their node lists.
     pub listed_nodes: Cell<u64>,
     pub(crate) layers: LayerTotals,

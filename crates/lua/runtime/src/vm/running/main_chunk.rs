@@ -1,6 +1,5 @@
 //! The main chunk of an instance: its start, and its wait in `events.run`.
 
-use mlua::ffi;
 use splay_compat::operators;
 use splay_scheduler::threads::ThreadStatus;
 
@@ -10,7 +9,6 @@ use crate::program::Program;
 use crate::vm::ctx::{Ctx, MainChunk};
 use crate::vm::loading::libraries::load_shared;
 use crate::vm::parts::MAIN_THREAD;
-use crate::vm::raw::layout::Thread;
 use crate::vm::raw::native::Return;
 use crate::vm::raw::stack::Stack;
 use crate::vm::reporting::counters::add;
@@ -79,9 +77,12 @@ impl Ctx {
         let main = threads.get_mut(MAIN_THREAD).filter(|_| self.listed_thread() == Some(MAIN_THREAD));
         let Some(thread) = main else { return Return::Values(0) };
         thread.status = ThreadStatus::Sleeping;
-        let can_detach = self.member.is_some() && thread.coroutine.state == stack.raw() && !thread.escaped;
+        let can_detach = thread.coroutine.state == stack.raw() && !thread.escaped;
         drop(threads);
-        if can_detach && keep_locals_of_last_statement(stack) {
+        if let Some(member) = &self.member
+            && can_detach
+            && self.save_ending_main_chunk(member, stack)
+        {
             self.main_chunk.set(MainChunk::Detached);
             return Return::Values(0);
         }
@@ -113,24 +114,4 @@ impl Ctx {
         }
         true
     }
-}
-
-/// If the coroutine ends as soon as the running native function returns, stores the objects in its local variables: their
-/// finalisers must not run yet. Returns false otherwise.
-fn keep_locals_of_last_statement(stack: Stack) -> bool {
-    // SAFETY: a native function runs on the stack. The record is plain data.
-    let locals = unsafe {
-        let has_two_callers = ffi::lua_getstack(stack.raw(), 2, &mut std::mem::zeroed()) != 0;
-        Thread::of(stack.raw())
-            .filter(|_| !has_two_callers)
-            .and_then(|thread| (*thread).locals_of_ending_caller())
-    };
-    let Some(locals) = locals else { return false };
-    // SAFETY: the stack keeps the values alive, and does not grow by one slot.
-    for local in locals.iter().filter(|local| unsafe { local.is_collectable_object() }) {
-        // SAFETY: the stack keeps the value.
-        unsafe { stack.push_slot(*local) };
-        stack.store();
-    }
-    true
 }

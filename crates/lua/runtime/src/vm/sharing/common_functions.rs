@@ -140,6 +140,15 @@ impl CommonFunctions {
         self.searched.replace((search.seen, search.tables));
     }
 
+    /// Pushes the globals of the functions that all instances have.
+    pub fn push_globals(&self, stack: Stack) {
+        if self.globals.get() == 0 {
+            stack.new_table(0, 32);
+            self.globals.set(stack.store_for_all());
+        }
+        stack.stored(self.globals.get());
+    }
+
     /// Whether all instances have a value.
     pub fn has(&self, slot: Slot) -> bool {
         self.values.borrow().contains(&slot.address())
@@ -240,12 +249,8 @@ impl Search<'_> {
         }
         // SAFETY: the loaded libraries keep their functions, and these their names.
         unsafe { stack.push_slot(slot) };
-        if self.known.globals.get() == 0 {
-            stack.new_table(0, 32);
-            self.known.globals.set(stack.store_for_all());
-        }
-        stack.stored(self.known.globals.get());
-        for name in names {
+        self.known.push_globals(stack);
+        for name in names.into_iter().filter(|name| !self.may_be_replaced(*name)) {
             // SAFETY: the loaded libraries keep their functions, and these their names.
             unsafe { stack.push_slot(name) };
             self.push_global(name);
@@ -272,8 +277,15 @@ impl Search<'_> {
         }
     }
 
-    /// Whether a global is the same function for all instances.
+    fn may_be_replaced(&self, name: Slot) -> bool {
+        self.standard.is_some_and(|standard| standard.may_be_replaced(name))
+    }
+
+    /// Whether a global is the same function for all instances, or is looked up in the running one.
     fn same(&self, name: Slot) -> bool {
+        if self.may_be_replaced(name) {
+            return true;
+        }
         let stack = self.stack;
         self.push_global(name);
         if let Some(standard) = self.standard {

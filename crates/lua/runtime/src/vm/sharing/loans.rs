@@ -62,6 +62,7 @@ impl Loans {
         if let Some(inspects) = self.files.borrow().get(&function.code()) {
             return *inspects;
         }
+        stack.context().expect_replacements_by_chunk(stack);
         let mut inspects = false;
         let mut note = |name: Slot, used| {
             // SAFETY: the function keeps the name.

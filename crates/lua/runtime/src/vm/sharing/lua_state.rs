@@ -182,7 +182,7 @@ impl Ctx {
     pub fn collect(&self) -> bool {
         match (&self.heap, &self.member) {
             (Some(heap), _) => heap.collect(),
-            (None, Some(member)) => return member.collect(),
+            (None, Some(member)) => return !self.totals.is_in_copy.get() && member.collect(),
             (None, None) => {}
         }
         true

@@ -6,9 +6,7 @@
 //! The instances have the heap, the debug hook, the registry, the types of `ffi` and the metatables of standard files and plain
 //! types in common. `splay.shared_state` warns a program that asks for something that depends on them.
 //!
-//! They also share library functions without state ([`super::common_functions`]), and the standard functions that those call: if
-//! a program replaces one, a library that is already loaded keeps the original. `splay.utils`, `splay.cli` and `splay.proof`
-//! always write with the program's `print`.
+//! They also share library functions without state ([`super::common_functions`]).
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::ffi::{CStr, c_int};
@@ -31,6 +29,8 @@ use crate::native;
 use crate::program::Program;
 use crate::text::ipv4;
 use crate::vm::ctx::Ctx;
+use crate::vm::inspection::backtrace::SavedBacktraces;
+use crate::vm::inspection::functions::FunctionIndex;
 use crate::vm::instance::{compile_in_new_state, open_heap};
 use crate::vm::loading::libraries::chunk_name;
 use crate::vm::raw::collector::Collector;
@@ -107,6 +107,8 @@ pub struct SharedState {
     sent: Sent,
     short_texts: ShortTexts,
     long_strings: LongStrings,
+    backtraces: SavedBacktraces,
+    function_index: FunctionIndex,
 }
 
 /// A Lua file that is compiled once for all instances.
@@ -136,6 +138,8 @@ pub(crate) struct SharedInstance {
     /// Address of its metatable of strings.
     strings: Cell<u64>,
     counters: Counters,
+    /// The registry reference of the variables of a main chunk that has returned early.
+    pub(in crate::vm) main_variables: Cell<c_int>,
     pub(in crate::vm) globals: GivenGlobals,
 }
 
@@ -242,6 +246,8 @@ impl SharedState {
             sent: Sent::new(stack),
             short_texts: ShortTexts::new(stack),
             long_strings: LongStrings::default(),
+            backtraces: SavedBacktraces::default(),
+            function_index: FunctionIndex::default(),
         }))
     }
 
@@ -270,6 +276,7 @@ impl SharedState {
             references: RefCell::default(),
             strings: Cell::new(self.own_strings),
             counters: Counters::default(),
+            main_variables: Cell::new(0),
             globals: GivenGlobals::default(),
         }
     }
@@ -334,6 +341,14 @@ impl SharedInstance {
         &self.vm.long_strings
     }
 
+    pub(in crate::vm) fn backtraces(&self) -> &SavedBacktraces {
+        &self.vm.backtraces
+    }
+
+    pub(in crate::vm) fn function_index(&self) -> &FunctionIndex {
+        &self.vm.function_index
+    }
+
     /// Prepares the state for this instance, which begins to run.
     #[inline]
     pub fn begin(&self) {
@@ -341,6 +356,9 @@ impl SharedInstance {
         self.use_own_counters();
         // SAFETY: the registry keeps both.
         unsafe { Thread::set_globals(self.vm.main, self.table.get()) };
+        if let Some(standard) = self.vm.standard.get() {
+            standard.connect_libraries(self, self.vm.stack());
+        }
     }
 
     /// Charges the objects that become keys, or are printed, to this instance. It must not move afterwards.

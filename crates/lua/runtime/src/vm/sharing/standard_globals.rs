@@ -4,12 +4,15 @@
 //! Programs cannot see the difference. Only a few standard values lead to the tables of all globals and of all modules
 //! ([`REVEALING`]), and a program that uses one of them gets everything first.
 
+mod replacements;
+
 use std::cell::Cell;
 use std::ffi::{CStr, c_int};
 
 use mlua::ffi;
 use rustc_hash::FxHashMap;
 
+use self::replacements::Replacements;
 use super::common_functions::CommonFunctions;
 use super::late_globals::LateGlobal;
 use super::library_tables::{alike, copy, has_module, is_common, push_own_module};
@@ -50,6 +53,7 @@ pub(in crate::vm) struct StandardGlobals {
     metatables: [c_int; 2],
     /// Address of the metatable of strings for instances that have no table `string` yet.
     strings: u64,
+    replacements: Replacements,
 }
 
 /// The standard values that an instance has.
@@ -59,6 +63,8 @@ pub(in crate::vm) struct GivenGlobals {
     given: Cell<u64>,
     /// Whether the instance gets the others when it uses them.
     on_demand: Cell<bool>,
+    /// It has received all the others.
+    has_all: Cell<bool>,
     misses: Cell<u16>,
     /// A bit for each [`LateGlobal`] that the instance gets when it uses it.
     late: Cell<u8>,
@@ -104,6 +110,11 @@ impl StandardGlobals {
             stack.add_functions(functions);
         };
         functions(&[(c"__index", global_of_library), (c"__newindex", new_global_of_library)]);
+        let replacements = Replacements::new(stack);
+        known.push_globals(stack);
+        stack.push_value(-2);
+        stack.set_metatable(-2);
+        stack.pop(1);
         stack.set_metatable(environment);
         functions(&[(c"__index", missing_global), (c"__newindex", new_global)]);
         let globals = stack.store_for_all();
@@ -129,6 +140,7 @@ impl StandardGlobals {
             preload,
             metatables: [globals, modules],
             strings,
+            replacements,
         })
     }
 
@@ -151,10 +163,13 @@ impl StandardGlobals {
 
     /// Pushes a standard value, whose name is on top and is popped.
     pub fn push(&self, stack: Stack) {
-        stack.stored(self.environment);
-        stack.insert(-2);
-        stack.raw_get(-2);
-        stack.remove(-2);
+        let place = self.place(stack, -1);
+        stack.pop(1);
+        match place {
+            // SAFETY: the state keeps the standard globals.
+            Some(place) => unsafe { stack.push_slot(self.values[place].1) },
+            None => stack.push_nil(),
+        }
     }
 
     /// Pushes a new copy of `package.preload`.
@@ -216,6 +231,9 @@ impl StandardGlobals {
             stack.set_metatable(table);
         }
         stack.set_top(top);
+        self.expect_any_replacement(member, stack);
+        member.globals.has_all.set(true);
+        self.connect_libraries(member, stack);
     }
 
     /// Gives an instance a global that is no standard one, and pushes it.
@@ -240,11 +258,13 @@ impl StandardGlobals {
         }
         if LOADING.contains(&text) {
             cx.end_loans(member, stack);
+            self.expect_any_replacement(member, stack);
         }
         if text == b"getmetatable" {
             // The metatable of strings leads to the table `string`.
             cx.end_loan(stack, b"string");
             stack.push_str("string");
+            self.expect_replacement(member, stack, stack.slot(-1).expect("the name is on top"));
             push_own_global(cx, stack, stack.top());
             stack.pop(2);
         }
@@ -308,9 +328,8 @@ impl StandardGlobals {
     /// Pushes the globals for a library, which needs no tables of the instance. Returns false and pushes nothing if the
     /// program has changed a standard value: libraries that are loaded later see the change.
     pub fn push_for_library(&self, cx: &Ctx, member: &SharedInstance, stack: Stack, library: &str) -> bool {
-        // They count as loaded since `require "splay.base"`.
-        let is_of_base = BASE_LIBRARIES.contains(&library) || ["splay.base", "splay.lazy"].contains(&library);
-        let unchanged = (is_of_base && member.globals.has_base.get()) || self.is_unchanged(cx, member, stack);
+        let unchanged =
+            self.is_loaded_late(member, library.as_bytes()) || self.is_unchanged(cx, member, stack);
         if unchanged {
             stack.stored(self.environment)
         } else {
@@ -483,6 +502,10 @@ native! {
         stack.set_top(1);
         match stack.bytes(1).as_deref() {
             Some(b"splay.base") => stack.push_bool(standard.defer_base(cx, member, stack)),
+            Some(_) if standard.has_library(stack, 1) => {
+                standard.expect_replacement(member, stack, stack.slot(1).expect("the name is there"));
+                stack.push_nil();
+            }
             Some(name) if name.starts_with(b"splay.") => {
                 stack.stored(member.library_tables(stack));
                 stack.push_value(1);
@@ -500,6 +523,13 @@ native! {
 
     /// `__index` of the libraries' globals: those of the program.
     fn global_of_library(cx, stack) {
+        if let Some(standard) = cx.member.as_ref().and_then(SharedInstance::standard)
+            && standard.shows_originals()
+            && standard.place(stack, 2).is_some()
+        {
+            standard.push(stack);
+            return Ok(Return::Values(1));
+        }
         let all = stack.bytes(2).as_deref() == Some(b"_G");
         if all && let Some(member) = &cx.member {
             cx.end_loans(member, stack);

@@ -172,7 +172,7 @@ function Server:stop()
   self.stopped = true
   self.listener:close()
   events.kill(self.thread)
-  for c in pairs(self.clients) do c:close() end
+  for _, c in pairs(self.clients) do c:close() end
   core.close(self.store)
 end
 
@@ -199,16 +199,19 @@ function M.serve(port, name)
     port = tonumber(bound), listener = listener, store = store, watchers = {}, clients = {},
   }, Server)
   self.thread = events.thread(function()
+    local accepted = 0
     while true do
       local c, why = listener:accept()
       if c then
-        self.clients[c] = true
+        accepted = accepted + 1
+        local number = accepted
+        self.clients[number] = c
         events.thread(function()
           c:settimeout(nil)
           c:setoption("tcp-nodelay", true)
           repeat until not answer(self, c)
           c:close()
-          self.clients[c] = nil
+          self.clients[number] = nil
         end)
       elseif why == "closed" then
         return
