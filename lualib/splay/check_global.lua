@@ -2,6 +2,7 @@
 --- of the instances that have declared a condition, even after that instance has ended.
 local core = require "splay.check_core"
 local states = require "splay.check_states_core"
+local identity_table = require("splay.base_core").identity_table
 local now = require("splay.misc_core").now
 
 local M = {}
@@ -133,15 +134,19 @@ local function report_coverage(kind, name, nodes, members, updates)
   states.compared(kind, name, compared, #nodes, lacks_most, updates)
 end
 
--- By the condition of a convergence check: the function that evaluates it.
----@type table<function, fun(name: string, nodes: table[], may_fail: boolean)>
-local judges = {}
+-- Returns true if its check holds for the states that it was given, and is due.
+---@alias splay.check.evaluator fun(name: string, nodes: table[], may_fail: boolean): boolean?
+
+-- By the condition of a convergence check.
+---@type table<function, splay.check.evaluator>
+local judges = identity_table()
 local violated = {} ---@type table<string, true>
 
 ---@param name string
 ---@param condition fun(nodes: table[]): any, any?
 ---@param nodes table[]
 ---@param may_fail boolean an error of the condition is no violation
+---@return boolean? has_converged
 local function judge(name, condition, nodes, may_fail)
   if judges[condition] then return judges[condition](name, nodes, may_fail) end
   if violated[name] then return end
@@ -156,7 +161,7 @@ end
 
 ---@param name string
 ---@param condition fun(nodes: table[]): any, any?
-function M.watch(name, condition) core.look(judge, name, condition) end
+function M.watch(name, condition) core.look(judge, name, condition, "global") end
 
 -- Splits the nodes into those of the core and the others.
 ---@param nodes table[]
@@ -246,18 +251,19 @@ local function report_stuck_replica(name, within, nodes)
   return false
 end
 
-local announced = {} ---@type table<function, number>
+local announced = identity_table() ---@type table<function, number>
 
 ---@param name string
 ---@param within number
 ---@param condition function the runtime evaluates equal ones only once
----@param evaluate fun(name: string, nodes: table[], may_fail: boolean)
----@param ... any further arguments for `core.look`
-local function start(name, within, condition, evaluate, ...)
+---@param evaluate splay.check.evaluator
+---@param kind "goal"|"agreement"|"updates"
+---@param field string? the only part of the states that it reads
+local function start(name, within, condition, evaluate, kind, field)
   core.converge_within(name, within)
   if not judges[condition] then
     judges[condition] = evaluate
-    core.look(judge, name, condition, ...)
+    core.look(judge, name, condition, kind, field)
   end
   if announced[condition] ~= within then core.awaits(within) end
   announced[condition] = within
@@ -296,17 +302,20 @@ function M.converge(name, within, goal)
       if ok then return report(name, allowed, #members > 1, held, reason) end
       if may_fail then return core.lacked_node(name) end
       report(name, allowed, true, false, held)
-    end)
+    end, "goal")
   end
   local condition = require("splay.check_agreement").condition(name, goal)
+  -- Before the deadline, `nodes` only lists the nodes that have just got their first state.
   start(name, within, condition, function(_, nodes)
     note_groups(nodes)
     local allowed = core.allowed_time(name)
     if not allowed or not nodes[1] or report_stuck_replica(name, allowed, nodes) then return end
     local members = without_clients(name, (split(nodes, true)))
     report_coverage("converges", name, nodes, members)
-    report(name, allowed, #members > 1, condition(members))
-  end)
+    local held, reason, path, one, other = condition(members)
+    report(name, allowed, #members > 1, held, reason, path, one, other)
+    return held
+  end, "agreement", goal)
 end
 
 local stand_ins = {} ---@type table<string, function>
@@ -339,10 +348,14 @@ function M.track(name, within, sort, field)
     report_coverage("converges", name, nodes, members, ledger.successes)
     held, reason, path, node, element = condition(ledger, members, true)
     -- Without an acknowledged update, there was nothing to lose.
-    if held and ledger.successes == 0 then return core.is_vacuous(name, true) end
+    if held and ledger.successes == 0 then
+      core.is_vacuous(name, true)
+      return true
+    end
     -- One server is enough, but the last survivor of several replicas doesn't show that they agree.
     report(name, allowed, #members >= (is_replicated and 2 or 1), held, reason, path, node, element)
-  end, true, field)
+    return held
+  end, "updates", field)
 end
 
 return M

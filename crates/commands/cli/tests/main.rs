@@ -8,6 +8,7 @@ mod check_states;
 mod check_steps;
 mod checks;
 mod churn;
+mod convergence;
 mod costs;
 mod departures;
 mod descriptors;

@@ -4,6 +4,7 @@ mod convergence;
 mod global;
 mod history;
 mod new_entries;
+pub(crate) mod news;
 mod states;
 
 use std::cell::Cell;

@@ -11,6 +11,7 @@ use super::state_budget::StateBudget;
 use crate::fork::compute_in_copy;
 use crate::host::{ETCD_INSTANCE, InstanceNumber};
 use crate::natives::check::ExposedState;
+use crate::natives::check::news::Changes;
 use crate::vm::Instance;
 use crate::vm::inspection::observation::Observation;
 use crate::vm::reporting::checks::Exposure;
@@ -22,6 +23,7 @@ const TRIAL_SECONDS: u32 = 5;
 pub(super) struct ExposedStates {
     /// The states of the live instances, in ascending order.
     states: Vec<(InstanceNumber, ExposedState)>,
+    changes: Changes,
     pub judges: Judges,
     /// Slots that have run, started or ended since the last check; `None`: there was no check yet.
     stale: Option<Vec<u32>>,
@@ -153,6 +155,7 @@ impl Worker {
     /// Asks the instances that have run for their states, and evaluates the conditions if something has changed or `is_due`.
     fn check_states(&mut self, mut is_due: bool) {
         let mut stale = self.exposed.stale.take().unwrap_or_else(|| (0..self.slots.len() as u32).collect());
+        self.exposed.changes.has_other_news |= is_due;
         let may_skip = self.totals.checks.only_awaits_updates(self.since) && self.exposed.ending.is_empty();
         if !may_skip {
             stale.extend(self.exposed.budget.take_skipped());
@@ -164,8 +167,11 @@ impl Worker {
             if !(may_skip && self.skips_state(slot)) {
                 is_due |= self.update_state(slot);
             }
-            if let Some(instance) = &self.slots[slot as usize].instance {
-                is_due |= self.exposed.judges.update(slot, instance);
+            if let Some(instance) = &self.slots[slot as usize].instance
+                && self.exposed.judges.update(slot, instance)
+            {
+                self.exposed.changes.has_other_news = true;
+                is_due = true;
             }
         }
         self.exposed.stale = Some(stale);
@@ -205,9 +211,13 @@ impl Worker {
 
     fn evaluate_conditions(&mut self) {
         let checks = &self.totals.checks;
+        let ExposedStates { states, changes, judges, .. } = &mut self.exposed;
         if !checks.is_over.replace(checks.is_ending.get()) {
-            self.exposed.judges.evaluate(&self.slots, &self.exposed.states);
+            judges.evaluate(&self.slots, states, changes);
         }
+        changes.round += 1;
+        changes.states.clear();
+        changes.has_other_news = false;
     }
 
     /// Asks the instance in a slot for its state. Returns whether that has changed.
@@ -219,9 +229,12 @@ impl Worker {
         }
         let is_live = |instance: &&Instance| !instance.is_killed() && !instance.context().is_unstarted();
         let instance = slot.instance.as_ref().filter(|_| self.exposed.shows(slot.number)).filter(is_live);
-        let states = &mut self.exposed.states;
+        let ExposedStates { states, changes, .. } = &mut self.exposed;
         let place = states.binary_search_by_key(&slot.number, |entry| entry.0);
-        let Some(instance) = instance else { return place.map(|index| states.remove(index)).is_ok() };
+        let Some(instance) = instance else {
+            changes.has_other_news |= place.is_ok();
+            return place.map(|index| states.remove(index)).is_ok();
+        };
         let state = instance.state_for_checks();
         if place.is_ok_and(|index| states[index].1.as_deref() == state.as_deref()) {
             return false;
@@ -230,11 +243,12 @@ impl Worker {
         let is_nil = state.as_ref().is_none_or(|bytes| bytes.is_empty());
         let exposure = match place {
             Ok(index) => {
-                states[index].1.clone_from(&state);
+                changes.states.push((slot.number, std::mem::replace(&mut states[index].1, state.clone())));
                 Exposure::Changing
             }
             Err(index) => {
                 states.insert(index, (slot.number, state.clone()));
+                changes.states.push((slot.number, None));
                 Exposure::Constant
             }
         };

@@ -16,6 +16,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::InstanceSlot;
 use crate::host::{CheckKind, CheckStage, CoverageReport, InstanceNumber};
 use crate::natives::check::ExposedState;
+use crate::natives::check::news::Changes;
 use crate::vm::Instance;
 use crate::vm::raw::fingerprint::Fingerprint;
 
@@ -226,7 +227,12 @@ impl Judges {
     }
 
     /// Evaluates each class once.
-    pub fn evaluate(&mut self, slots: &[InstanceSlot], states: &[(InstanceNumber, ExposedState)]) {
+    pub fn evaluate(
+        &mut self,
+        slots: &[InstanceSlot],
+        states: &[(InstanceNumber, ExposedState)],
+        changes: &Changes,
+    ) {
         let chosen = self.chosen.take().unwrap_or_else(|| self.choose(slots));
         for key @ &(slot, index) in &chosen {
             // A condition may take it for granted that there is a node, or that its own node is there.
@@ -237,7 +243,7 @@ impl Judges {
                 && !self.ending.contains(&slot)
                 && (states.is_empty() || self.conditions[&self.declarations[key].present.code].varies)
                 && !states.iter().any(is_own);
-            instance.evaluate_condition(index, states, lacks_own_node);
+            instance.evaluate_condition(index, states, changes, lacks_own_node);
             self.declarations.get_mut(key).expect("a judge is declared").is_unsettled = true;
         }
         if self.has_new_judges {
@@ -293,7 +299,7 @@ impl Judges {
             let instance = self.instance(slots, slot);
             if declaration.is_judge && *instance.name_of_condition(index) == *name {
                 instance.prepare_look();
-                instance.evaluate_condition(index, states, false);
+                instance.evaluate_condition(index, states, &Changes::default(), false);
             }
         }
     }

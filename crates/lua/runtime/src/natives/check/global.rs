@@ -4,9 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use rustc_hash::FxHashMap;
-
-use super::new_entries::NewEntries;
+use super::news::{Changes, Comparison, Reader};
 use super::{call_installed, text};
 use crate::codec::benc;
 use crate::host::InstanceNumber;
@@ -28,34 +26,8 @@ struct GlobalChecks {
     anchors: Cell<i32>,
     /// The nodes of the last evaluation, in ascending order.
     decoded: RefCell<Vec<DecodedNode>>,
-    /// The conditions of sets and counters, by their index in `conditions`.
-    incremental: RefCell<BTreeMap<usize, Incremental>>,
-}
-
-/// A condition that only needs to see what's new, until its deadline comes.
-struct Incremental {
-    field: Option<String>,
-    /// What it has seen of each node.
-    seen: FxHashMap<InstanceNumber, (Rc<[u8]>, NewEntries)>,
-}
-
-impl Incremental {
-    /// Pushes an array of the nodes whose states have changed, each with only the new entries of its set.
-    fn push_changes(&mut self, stack: Stack, states: &[(InstanceNumber, ExposedState)]) {
-        stack.new_table(0, 0);
-        let (list, mut count) = (stack.top(), 0);
-        for (number, state) in states {
-            let Some(state) = state else { continue };
-            let (previous, entries) = self.seen.entry(*number).or_default();
-            if !Rc::ptr_eq(previous, state) {
-                previous.clone_from(state);
-                let reduced = entries.take(state, self.field.as_deref());
-                push_node(stack, *number, Some(reduced.as_deref().unwrap_or(state)));
-                count += 1;
-                stack.raw_set_index(list, count);
-            }
-        }
-    }
+    /// The conditions of convergence checks, by their index in `conditions`.
+    readers: RefCell<BTreeMap<usize, Reader>>,
 }
 
 fn push_node(stack: Stack, number: InstanceNumber, state: Option<&[u8]>) {
@@ -152,31 +124,57 @@ impl Instance {
         &self,
         index: usize,
         states: &[(InstanceNumber, ExposedState)],
+        changes: &Changes,
         may_fail: bool,
     ) {
         let (cx, (name, function)) = (self.context(), self.global_condition(index));
         let (_running, checks) = (cx.enter(), cx.extension::<GlobalChecks>());
+        let totals = &cx.totals.checks;
+        let is_pending =
+            totals.convergences.borrow().get(&*name).is_some_and(|timer| timer.due > cx.driver().now());
+        let updates = totals.updates.borrow().get(&*name).map_or(0, Vec::len);
+        if let Some(reader) = checks.readers.borrow_mut().get_mut(&index)
+            && !is_pending
+            && reader.still_holds(states, changes, updates)
+        {
+            return reader.note_holding(changes, updates);
+        }
         let push = |stack: Stack| {
             stack.reserve(16);
             stack.push_str(&name);
             // SAFETY: the registry keeps the conditions and the decoded states.
             unsafe { stack.push_slot(function) };
-            let is_pending = || {
-                let convergences = cx.totals.checks.convergences.borrow();
-                convergences.get(&*name).is_some_and(|convergence| convergence.due > cx.driver().now())
-            };
-            let mut all = checks.incremental.take();
-            match all.get_mut(&index) {
-                Some(incremental) if is_pending() => incremental.push_changes(stack, states),
+            // Decoding can run a finalizer, which may declare another condition.
+            let mut readers = checks.readers.take();
+            match readers.get_mut(&index) {
+                Some(reader) if is_pending => {
+                    stack.new_table(0, 0);
+                    let mut count = 0;
+                    reader.show_news(states, changes, |number, state| {
+                        push_node(stack, number, Some(state));
+                        count += 1;
+                        stack.raw_set_index(-2, count);
+                    });
+                }
                 _ => checks.push_nodes(stack, states),
             }
-            checks.incremental.replace(all);
+            checks.readers.replace(readers);
             stack.push_bool(may_fail);
             4
         };
-        cx.totals.checks.is_judging.set(true);
-        call_installed(cx, checks.judge.get(), push, |_| ());
-        cx.totals.checks.is_judging.set(false);
+        totals.is_judging.set(true);
+        let holds = call_installed(cx, checks.judge.get(), push, |stack| stack.truth(-1)) == Some(true);
+        totals.is_judging.set(false);
+        // A replica that is still recovering can violate the check by merely taking too long.
+        let is_recovering = |(number, state): &(InstanceNumber, ExposedState)| {
+            state.is_none() && totals.replicas.borrow().get(number).is_some_and(Option::is_some)
+        };
+        if let Some(reader) = checks.readers.borrow_mut().get_mut(&index)
+            && holds
+            && !states.iter().any(is_recovering)
+        {
+            reader.note_holding(changes, updates);
+        }
     }
 }
 
@@ -189,15 +187,23 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `look(judge, name, condition, is_incremental, field)`: adds a condition over the states of all instances. For the last
-    /// two arguments, see [`Incremental`].
+    /// `look(judge, name, condition, kind, field)`: adds a condition over the states of all instances. `kind` is "global", or
+    /// names a [`Comparison`].
     pub(super) fn look(cx, stack) {
         let checks = cx.extension::<GlobalChecks>();
         stack.check_function(3)?;
-        if stack.truth(4) {
-            let incremental = Incremental { field: stack.text(5), seen: FxHashMap::default() };
-            checks.incremental.borrow_mut().insert(checks.conditions.borrow().len(), incremental);
-        } else {
+        let comparison = match text(stack, 4)?.as_str() {
+            "global" => None,
+            "goal" => Some(Comparison::Goal),
+            "agreement" => Some(Comparison::Agreement),
+            "updates" => Some(Comparison::Updates),
+            other => return Err(format!("unknown kind of condition `{other}`").into()),
+        };
+        if let Some(comparison) = comparison {
+            let reader = Reader::new(comparison, stack.text(5));
+            checks.readers.borrow_mut().insert(checks.conditions.borrow().len(), reader);
+        }
+        if comparison != Some(Comparison::Updates) {
             cx.totals.checks.needs_every_state.set(true);
         }
         stack.set_top(3);

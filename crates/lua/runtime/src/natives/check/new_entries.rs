@@ -66,6 +66,14 @@ impl NewEntries {
     }
 }
 
+/// The encoded value of a field in an encoded state.
+pub(super) fn field_of<'a>(state: &'a [u8], field: &str) -> Option<&'a [u8]> {
+    let mut key = Vec::new();
+    benc::write_string(&mut key, field.as_bytes());
+    let rest = rest_from(state, &key)?;
+    Some(&rest[..benc::skip(rest).ok()?])
+}
+
 /// The bytes of a dictionary from the value of an encoded key onwards.
 fn rest_from<'a>(dictionary: &'a [u8], key: &[u8]) -> Option<&'a [u8]> {
     let mut rest = dictionary.strip_prefix(b"d")?;
