@@ -4,6 +4,7 @@
 --- while nothing changes.
 
 local events, now = require "splay.events", require("splay.misc_core").now
+local forget_suspect = require("splay.layer_core").forget_suspect
 
 -- One returning node is enough to merge two parts, so older suspects are forgotten.
 local MAX_SUSPECTS = 32
@@ -76,7 +77,12 @@ return function(settings, start_thread)
       note_change()
     end
     by_key[key], avoided[key] = node, settings.avoid and now() + settings.avoid
-    if #queue > MAX_SUSPECTS then by_key[take(fresh % #queue + 1)] = nil end
+    if #queue > MAX_SUSPECTS then
+      local oldest = take(fresh % #queue + 1)
+      local forgotten = by_key[oldest]
+      by_key[oldest] = nil
+      forget_suspect(forgotten, by_key)
+    end
     if pause then return end
     pause = period
     start_thread(keep_probing)

@@ -2,6 +2,7 @@
 --- however long they have been silent, because protocols derive their recovery times from that.
 
 local events, nodes = require "splay.events", require "splay.nodes"
+local forget_suspect = require("splay.layer_core").forget_suspect
 
 -- Bounds the memory, and the time between two probes of a node. One returning node is enough to
 -- merge two parts of an overlay.
@@ -31,7 +32,7 @@ return function(probe, period, recovered, start_thread)
   return function(node)
     nodes.remove(queue, node)
     queue[#queue + 1] = node
-    if #queue > MAX_SUSPECTS then table.remove(queue, 1) end
+    if #queue > MAX_SUSPECTS then forget_suspect(table.remove(queue, 1), queue) end
     if is_probing then return end
     is_probing = true
     start_thread(keep_probing)

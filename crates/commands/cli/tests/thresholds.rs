@@ -252,6 +252,30 @@ fn suspects_recover_as_soon_however_many_were_lost() {
 }
 
 #[test]
+fn a_run_says_when_dead_suspects_displace_the_last_live_one() {
+    let workspace = program(
+        "local function silent() return false end
+         events.run(function()
+           if job.position > 1 then return events.sleep(10) end
+           local add = require('splay.layer').new('probing'):suspects { period = 9, probe = silent, recovered = print }.add
+           if arg[2] then add = require('splay.suspects').watch({ ping = silent }, 9, print) end
+           events.sleep(2)
+           for position = 2, arg[1] + 1 do add(job.nodes[position]) end
+         end)",
+    );
+    for list in ["", " watch"] {
+        for (suspects, dead, is_affected) in [(32, "3..40", false), (33, "3..40", true), (33, "4..40", false)]
+        {
+            let arguments = format!("-- {suspects}{list}");
+            let faults = format!("at 1s crash {{{dead}}}");
+            let more: Vec<&str> = [faults.as_str()].into_iter().chain(arguments.split(' ')).collect();
+            splay(&workspace, "sim app.lua -n40 --for=3s --faults", &more).ended(0);
+            assert_eq!(has_reported_threshold(&workspace), is_affected, "{suspects} {dead}{list}");
+        }
+    }
+}
+
+#[test]
 fn a_small_experiment_with_a_shared_state_accepts_garbage() {
     let workspace = program("");
     workspace.write("e.toml", "app = 'app.lua'\ninstances = 5\nlua_states = 'shared'\ngarbage = '50%'");
@@ -317,6 +341,7 @@ mod long {
             let line = format!("hunt app.lua -n{instances} --for=2s --seeds=60 --kinds=restart");
             let outcome = splay(&workspace, &line, &[]).ended(1);
             assert!(outcome.err.contains("violated: most nodes are whole"), "{outcome:?}");
+            assert_eq!(outcome.err.contains("restarts at most 12 nodes"), instances > 12, "{outcome:?}");
         }
     }
 }

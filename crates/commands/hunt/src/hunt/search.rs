@@ -17,7 +17,7 @@ use super::kind::{FaultKind, narrowest_kind};
 use super::messages::RunOutcome;
 use super::planner::{Planner, counts_as_violation};
 use super::pool::{FinishedRun, RunId, RunnerPool};
-use super::targets::{MAX_KINDS, TargetedFault};
+use super::targets::{MAX_KINDS, MAX_TARGETED, TargetedFault};
 use super::{SearchControl, TestCase, note};
 use crate::monitor::FoundViolation;
 
@@ -162,6 +162,7 @@ impl SearchStats {
             self.productive.push(case.clone());
         }
         self.warn_of_thresholds(outcome);
+        self.note_short_wave(case, outcome);
         self.add_seen(self.runs, &outcome.seen);
         outcome.fault_kinds.iter().for_each(|kind| *self.faults.entry(kind.clone()).or_default() += 1);
         // A missed deadline that doesn't count is no violation.
@@ -222,6 +223,24 @@ impl SearchStats {
         for text in texts {
             if self.thresholds.insert(text.to_owned()) {
                 warn(text);
+            }
+        }
+    }
+
+    /// A wave of restarts that has used up its faults would have gone on to further nodes.
+    fn note_short_wave(&mut self, case: &TestCase, outcome: &RunOutcome) {
+        let injected = || outcome.injections.injected.iter().filter_map(|(fault, _)| *fault);
+        let is_used_up = |wave: TargetedFault| {
+            wave.fault == FaultKind::Restart
+                && !wave.recurs
+                && injected().filter(|other| *other == wave).count() >= MAX_TARGETED as usize
+        };
+        if case.instances > MAX_TARGETED && injected().any(is_used_up) {
+            let text = format!(
+                "the hunt restarts at most {MAX_TARGETED} nodes between the same two steps of the program"
+            );
+            if self.thresholds.insert(text.clone()) {
+                note(&text);
             }
         }
     }

@@ -39,7 +39,7 @@ const SHORTEST_DELAY_FRACTION: f64 = 1.0 / 8.0;
 
 /// The most faults that a run draws, and the most nodes in a wave of restarts. Each becomes a rule that
 /// has to be checked against all others, and that shrinking has to try without.
-const MAX_TARGETED: u32 = 12;
+pub const MAX_TARGETED: u32 = 12;
 
 /// Recurring cuts strike at up to this number of kinds of points in a run.
 const MAX_RECURRING_KINDS: u32 = 3;
@@ -60,7 +60,7 @@ pub struct TargetedFault {
     pub point: PointKind,
     /// Number of such injection points that pass first.
     pub skip: u32,
-    fault: FaultKind,
+    pub fault: FaultKind,
     lasts: Duration,
     /// Longest delay of a message, for that fault.
     delay: Duration,

@@ -31,6 +31,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"warn", reports::warn),
                 (c"warn_of_timeout", reports::warn_of_timeout),
                 (c"record", reports::record),
+                (c"forget_suspect", reports::forget_suspect),
                 (c"population", members::population),
                 (c"draw", members::draw),
                 (c"serve", serve),

@@ -93,6 +93,7 @@ impl Worker {
                         .map(|share| Box::new(Throttle { share: Some(share), ..Throttle::default() })),
                 });
                 self.by_number.insert(number, owner.0);
+                self.totals.stopped.borrow_mut().remove(&number);
                 self.live += 1;
                 Some(owner.0)
             }
@@ -236,6 +237,9 @@ impl Worker {
         entry.deadline = NO_DEADLINE;
         if let Some(instance) = entry.instance.take() {
             self.by_number.remove(&entry.number);
+            if self.is_virtual {
+                self.totals.stopped.borrow_mut().insert(entry.number);
+            }
             self.live -= 1;
             self.activity.begin_close(entry.number);
             if is_own_end || reason == EndReason::Stopped {

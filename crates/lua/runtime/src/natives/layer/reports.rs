@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::layer::{LayerSettings, Setting};
 
 use crate::native;
-use crate::vm::{LuaType, Return, Stack};
+use crate::natives::job::position_of;
+use crate::vm::{Ctx, LuaType, Return, Stack};
 
 /// These bound the memory that a program can take outside its limit.
 const MAX_SETTINGS: usize = 100;
@@ -37,7 +39,40 @@ fn setting_on_top(stack: Stack) -> Option<Setting> {
     })
 }
 
+/// Whether the first argument is a node of the simulation that is still running.
+fn is_running(cx: &Ctx, stack: Stack) -> bool {
+    let top = stack.top();
+    let position = position_of(cx, stack);
+    stack.set_top(top);
+    position.is_some_and(|position| !cx.totals.stopped.borrow().contains(&position))
+}
+
 native! {
+    /// `forget_suspect(node, kept)`: a full list of suspects has dropped a node. That only matters if it was the last one that
+    /// could have answered, which only a simulation can know.
+    pub(super) fn forget_suspect(cx, stack) {
+        stack.set_top(2);
+        if !cx.driver().is_virtual() || stack.kind(2) != LuaType::Table || !is_running(cx, stack) {
+            return Ok(Return::Values(0));
+        }
+        stack.push_nil();
+        while stack.next(2) {
+            stack.replace(1);
+            if is_running(cx, stack) {
+                return Ok(Return::Values(0));
+            }
+        }
+        cx.depart("forgotten suspect", || {
+            let happened = format!(
+                "node {} has forgotten its last live suspect, because dead ones have filled the list; that can keep \
+                 an overlay split after a partition",
+                cx.number()
+            );
+            Departure::note(Cause::Program, happened).of_kind(DepartureKind::Threshold)
+        });
+        Ok(Return::Values(0))
+    }
+
     /// `warn(text)`, once for each text.
     pub(super) fn warn(cx, stack) {
         cx.warn_of_layer(short_text(stack, 1));
