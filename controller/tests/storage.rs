@@ -202,6 +202,7 @@ async fn a_controller_that_has_lost_the_lead_writes_nothing() {
     let (old, new) = (Store::open(&url).await.unwrap(), Store::open(&url).await.unwrap());
     let lead = old.try_lead(&url).await.unwrap().expect("nobody leads");
     old.set_blacklist(vec!["old".into()]).await.unwrap();
+    sqlx::any::install_default_drivers();
     let database = sqlx::AnyPool::connect(&url).await.unwrap();
     let run = async |text: &'static str| sqlx::query(text).execute(&database).await.unwrap();
 

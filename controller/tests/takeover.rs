@@ -94,6 +94,17 @@ async fn stop_the_leader(after: Duration, in_transaction: bool, again: &str) {
     client.submit(job(1, json!({}))).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
+async fn controllers_work_behind_pgbouncer_with_its_default_settings() {
+    let Some(server) = postgres::server() else { return };
+    let Some(pooler) = server.pooler() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let (leader, standby) = leader_and_standby(&postgres::Postgres::url_at(pooler.port), folder.path()).await;
+    let id = leader.client.submit(job(1, json!({}))).await;
+    assert_eq!(standby.client.get(&format!("/jobs/{id}")).await["id"], id);
+}
+
 #[test]
 #[ignore = "full tier: needs other programs, or root"]
 fn the_leader_stops_at_random_moments() {

@@ -110,6 +110,7 @@ async fn a_backup_leaves_the_database_of_an_older_controller_as_it_is() {
     let folder = tempfile::tempdir().unwrap();
     let database = folder.path().join("controller.db");
     Store::open_file(&database).await.unwrap();
+    sqlx::any::install_default_drivers();
     let pool = sqlx::AnyPool::connect(&format!("sqlite:{}", database.display())).await.unwrap();
     let version = async || -> i64 {
         sqlx::query_scalar("SELECT MAX(version) FROM schema_version").fetch_one(&pool).await.unwrap()
@@ -132,6 +133,7 @@ async fn space_of_removed_data_is_used_again() {
     let store = Store::open_file(&database).await.unwrap();
     store.put_files(vec![("digest".to_owned(), vec![1; 1 << 20])]).await.unwrap();
     let before = store.reusable_bytes().await.unwrap();
+    sqlx::any::install_default_drivers();
     let pool = sqlx::AnyPool::connect(&format!("sqlite:{}", database.display())).await.unwrap();
     sqlx::query("DELETE FROM files").execute(&pool).await.unwrap();
     assert!(store.reusable_bytes().await.unwrap() >= before + (1 << 20));
@@ -151,8 +153,8 @@ async fn a_damaged_record_does_not_stop_the_others() {
     controller.stop().await;
     drop(splayds);
 
-    sqlx::any::install_default_drivers();
     let url = format!("sqlite:{}", folder.path().join("controller.db").display());
+    sqlx::any::install_default_drivers();
     let database = sqlx::AnyPool::connect(&url).await.unwrap();
     let damage = "UPDATE jobs SET spec = substr(spec, 1, 30) WHERE id = $1";
     sqlx::query(damage).bind(ids[0].clone()).execute(&database).await.unwrap();

@@ -87,7 +87,7 @@ outage_start_database() { # folder of the server's programs
   echo '"splay" ""' >"$outage_database/users"
   printf '%s\n' '[databases]' "postgres = host=127.0.0.1 port=$port" '[pgbouncer]' 'listen_addr = 127.0.0.1' \
     'listen_port = 6432' 'unix_socket_dir =' 'auth_type = trust' "auth_file = $outage_database/users" \
-    'ignore_startup_parameters = extra_float_digits' >"$outage_database/pgbouncer.ini"
+    >"$outage_database/pgbouncer.ini"
   "${as_postgres[@]}" pgbouncer "$outage_database/pgbouncer.ini" 2>pgbouncer.log &
   until_true 20 "PgBouncer" grep -qs 'process up' pgbouncer.log
   port=6432

@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use splay_protocol::api::JobCounters;
 use splay_protocol::session::CounterRow;
 use sqlx::any::AnyRow;
-use sqlx::{AnyConnection, AssertSqlSafe, Row as _};
+use sqlx::{AssertSqlSafe, Row as _};
 
+use super::pool::Connection;
 use super::{Result, Store};
 use crate::state::MAX_NUMBER;
 
@@ -34,10 +35,7 @@ impl Store {
 }
 
 /// Adds the work on single splayds to the sums.
-pub(super) async fn add(
-    connection: &mut AnyConnection,
-    counters: &[(String, Vec<CounterRow>)],
-) -> Result<()> {
+pub(super) async fn add(connection: &mut Connection, counters: &[(String, Vec<CounterRow>)]) -> Result<()> {
     let mut sums: BTreeMap<(&str, u32), [u64; 5]> = BTreeMap::new();
     for (job, rows) in counters {
         for row in rows {

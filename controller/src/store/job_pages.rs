@@ -1,9 +1,10 @@
 //! Ended jobs in the order of their submission, by pages.
 
 use splay_protocol::api::JobSummary;
+use sqlx::Row as _;
 use sqlx::any::AnyRow;
-use sqlx::{AnyConnection, Row as _};
 
+use super::pool::Connection;
 use super::{Result, Store, parse_form, set_aside};
 use crate::state::Micros;
 use crate::stored::StoredSummary;
@@ -14,7 +15,7 @@ pub(super) fn submitted_us(job: &JobSummary) -> Micros {
 }
 
 /// Fills in the time of submission for jobs of earlier versions.
-pub(super) async fn fill_submission_times(connection: &mut AnyConnection) -> Result<()> {
+pub(super) async fn fill_submission_times(connection: &mut Connection) -> Result<()> {
     let text = "SELECT job, summary FROM finished_jobs WHERE submitted_us = 0";
     for row in sqlx::query(text).fetch_all(&mut *connection).await? {
         let summary = parse_form::<StoredSummary, JobSummary>("finished_jobs", row.try_get(1)?);

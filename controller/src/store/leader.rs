@@ -13,8 +13,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sqlx::{AnyConnection, Connection as _, Row as _};
+use sqlx::{Connection as _, PgConnection, Row as _};
 
+use super::pool::postgres_options;
 use super::{Result, Store, StoreError};
 
 /// Key of the leader's lock.
@@ -43,7 +44,7 @@ const DATABASE_TIME: &str = "CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 100000
 /// The leader's lock and term. The lock belongs to the connection: if the connection is lost, another controller can lead.
 #[derive(Debug)]
 pub struct Leadership {
-    connection: AnyConnection,
+    connection: PgConnection,
     term: i64,
 }
 
@@ -85,7 +86,7 @@ pub struct Leader {
 
 /// Makes PostgreSQL notice that this machine has lost its power or its network. By default TCP takes
 /// two hours for that. Settings that the server does not have are left out.
-async fn detect_dead_client(connection: &mut AnyConnection) -> Result<()> {
+async fn detect_dead_client(connection: &mut PgConnection) -> Result<()> {
     let seconds = DEAD_PEER_TIMEOUT.as_secs();
     let settings = format!(
         "SELECT set_config(known.name, wanted.value, false) FROM pg_settings AS known JOIN (VALUES \
@@ -102,7 +103,7 @@ async fn detect_dead_client(connection: &mut AnyConnection) -> Result<()> {
 /// or a pooler keeps its connections. Controllers that know no terms have term 0 and keep the lock.
 ///
 /// A timeout of the server would not do: `idle_in_transaction_session_timeout` misses a client that stops within a statement.
-async fn disconnect_silent_leader(connection: &mut AnyConnection) -> Result<()> {
+async fn disconnect_silent_leader(connection: &mut PgConnection) -> Result<()> {
     let text = format!("SELECT {DATABASE_TIME} - renewed_us FROM leadership WHERE term > 0");
     let Some(row) = sqlx::query(sqlx::AssertSqlSafe(text)).fetch_optional(&mut *connection).await? else {
         return Ok(());
@@ -137,7 +138,7 @@ async fn disconnect_silent_leader(connection: &mut AnyConnection) -> Result<()> 
 }
 
 /// Begins the next term and returns it; `None`: the leader may still live, or one of its transactions is open.
-async fn raise_term(connection: &mut AnyConnection) -> Result<Option<i64>> {
+async fn raise_term(connection: &mut PgConnection) -> Result<Option<i64>> {
     let mut transaction = connection.begin().await?;
     sqlx::query("SET LOCAL lock_timeout = '500ms'").execute(&mut *transaction).await?;
     // Behind a pooler, the lock can be one that the present leader holds.
@@ -169,7 +170,7 @@ impl Store {
     }
 
     async fn take_lock_and_term(&self, url: &str) -> Result<Option<Leadership>> {
-        let mut connection = AnyConnection::connect(url).await?;
+        let mut connection = PgConnection::connect_with(&postgres_options(url)?).await?;
         detect_dead_client(&mut connection).await?;
         let query = sqlx::query("SELECT pg_try_advisory_lock($1)").bind(LEADER_LOCK_KEY);
         let acquired: bool = query.fetch_one(&mut connection).await?.try_get(0)?;

@@ -3,8 +3,9 @@
 //! Splayds send blocks of lines, which are stored as they are. Reading merges the blocks of all splayds by
 //! time.
 
-use sqlx::{AnyConnection, Row as _};
+use sqlx::Row as _;
 
+use super::pool::Connection;
 use super::{Result, Store};
 
 /// Sender and time span of a block.
@@ -28,7 +29,7 @@ pub struct BlockInfo {
 pub type Block = Vec<u8>;
 
 /// Removes the log lines of a job, which stays.
-pub(super) async fn remove(connection: &mut AnyConnection, job: &str) -> Result<()> {
+pub(super) async fn remove(connection: &mut Connection, job: &str) -> Result<()> {
     for text in ["DELETE FROM logs WHERE job = $1", "UPDATE finished_jobs SET log_bytes = 0 WHERE job = $1"] {
         sqlx::query(text).bind(job.to_owned()).execute(&mut *connection).await?;
     }

@@ -19,6 +19,7 @@ mod keys;
 mod leader;
 mod logs;
 mod owners;
+mod pool;
 mod results;
 mod rows;
 mod settings;
@@ -30,7 +31,6 @@ mod views;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
-use std::str::FromStr as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -39,14 +39,15 @@ pub use finished::{FinishedFigures, RetentionRules};
 pub use keys::StoredKeys;
 pub use leader::{LEADER_CHECK_INTERVAL, Leader, Leadership};
 pub use logs::{Block, BlockInfo};
+use pool::{Connection, Pool, Transaction};
 pub use results::{ResultKey, ResultRow};
 use rows::{Value, upsert};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use splay_protocol::api::{JobEvent, NativeLib, SplaydChange, SplaydState};
 use splay_protocol::session::{CounterRow, InstanceView, LogBatch, ResultPart};
-use sqlx::any::{AnyArguments, AnyConnectOptions, AnyPoolOptions, AnyRow};
-use sqlx::{Any, AnyConnection, AnyPool, Executor as _, Row as _, Transaction};
+use sqlx::any::{AnyArguments, AnyRow};
+use sqlx::{Any, Executor as _, Row as _};
 pub use submissions::{KeptFile, KeptJob, kept_files, record_bytes};
 pub use trimming::MAX_AVAILABILITY_CHANGES;
 
@@ -59,7 +60,7 @@ use crate::stored::{Form, StoredEvent, StoredSplaydState, from_json, to_json};
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// The database cannot be opened, or its address is not valid.
-    #[error("open the database {0}: {1}{advice}", advice = advice_on(.1))]
+    #[error("open the database {0}: {1}")]
     Open(String, sqlx::Error),
     /// A statement failed.
     #[error("database: {0}")]
@@ -76,15 +77,6 @@ pub enum StoreError {
     /// Another controller has taken the lead on the database.
     #[error("another controller leads on this database")]
     Deposed,
-}
-
-/// sqlx sends this parameter on every connection, with no way to turn it off, and PgBouncer rejects it by default.
-fn advice_on(error: &sqlx::Error) -> &'static str {
-    if error.as_database_error().is_some_and(|error| error.message().contains("extra_float_digits")) {
-        "; add `ignore_startup_parameters = extra_float_digits` to pgbouncer.ini"
-    } else {
-        ""
-    }
 }
 
 impl From<sqlx::Error> for StoreError {
@@ -123,9 +115,9 @@ const WAIT_FOR_LOCKS: &str = "PRAGMA busy_timeout = 10000";
 /// The database. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Store {
-    read: AnyPool,
+    read: Pool,
     /// Changes go through [`Store::begin`].
-    write: AnyPool,
+    write: Pool,
     postgres: bool,
     has_write_ahead_log: bool,
     /// Term in which this controller leads; 0: it does not lead, or its database is not shared.
@@ -195,25 +187,21 @@ impl Store {
     }
 
     async fn connect_with(url: &str, is_remote: bool) -> Result<Store> {
-        sqlx::any::install_default_drivers();
         let postgres = url.starts_with("postgres:") || url.starts_with("postgresql:");
         let seen = url_without_password(url);
         let failed = |error| StoreError::Open(seen.clone(), error);
-        let options = AnyConnectOptions::from_str(url).map_err(failed)?;
         let pool = |connections: u32| {
-            AnyPoolOptions::new().max_connections(connections).after_connect(move |connection, _| {
-                Box::pin(async move {
-                    if !postgres {
-                        sqlite::configure(connection, is_remote).await?;
-                    }
-                    Ok(())
-                })
-            })
+            if postgres {
+                Pool::postgres(url, connections)
+            } else {
+                Pool::sqlite(url, connections, is_remote)
+            }
         };
         // SQLite allows one writer at a time, so writers wait for the single connection.
-        let write = pool(if postgres { 4 } else { 1 }).connect_with(options.clone()).await.map_err(failed)?;
+        let write = pool(if postgres { 4 } else { 1 }).map_err(failed)?;
+        write.acquire().await.map_err(failed)?;
         Ok(Store {
-            read: pool(4).connect_lazy_with(options),
+            read: pool(4).map_err(failed)?,
             write,
             postgres,
             has_write_ahead_log: !postgres && !is_remote,
@@ -276,7 +264,7 @@ impl Store {
 
     /// Begins a change. Fails if another controller has taken the lead: this one may have been stopped for a while, or a
     /// connection pooler keeps a lock for it that it has lost.
-    async fn begin(&self) -> Result<Transaction<'static, Any>> {
+    async fn begin(&self) -> Result<Transaction> {
         let mut transaction =
             if self.postgres { self.write.begin().await? } else { sqlite::begin(&self.write).await? };
         let term = self.term.load(Ordering::Relaxed);
@@ -298,7 +286,7 @@ impl Store {
     /// Stores all of a commit, or nothing.
     pub async fn commit(&self, commit: &Commit) -> Result<()> {
         let mut transaction = self.begin().await?;
-        let connection: &mut AnyConnection = &mut transaction;
+        let connection: &mut Connection = &mut transaction;
         // The space of removed lines is used for the new ones.
         for job in &commit.removed_logs {
             logs::remove(connection, job).await?;

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use splay_protocol::api::{MissingResult, ResultFile};
 use splay_protocol::session::ResultPart;
+use sqlx::Row as _;
 use sqlx::any::AnyRow;
-use sqlx::{AnyConnection, Row as _};
 
+use super::pool::Connection;
 use super::{Result, Store, Value, number, text, upsert};
 
 /// Names a result file.
@@ -98,7 +99,7 @@ impl Store {
     }
 }
 
-async fn remove_rows(connection: &mut AnyConnection, text: &'static str, key: &ResultKey) -> Result<()> {
+async fn remove_rows(connection: &mut Connection, text: &'static str, key: &ResultKey) -> Result<()> {
     let query = sqlx::query(text).bind(key.job.clone()).bind(i64::from(key.position));
     query.bind(key.path.clone()).execute(connection).await?;
     Ok(())
@@ -109,7 +110,7 @@ const REMOVE_PARTS: &str = "DELETE FROM result_parts WHERE job = $1 AND position
 
 /// Stores or removes the rows of result files. A file that is left out keeps no parts.
 pub(super) async fn store_rows(
-    connection: &mut AnyConnection,
+    connection: &mut Connection,
     files: &BTreeMap<ResultKey, Option<ResultRow>>,
 ) -> Result<()> {
     let mut rows = Vec::new();
@@ -140,7 +141,7 @@ pub(super) async fn store_rows(
 }
 
 /// Stores parts of result files. The first part of a file replaces an earlier file.
-pub(super) async fn store_parts(connection: &mut AnyConnection, parts: &[ResultPart]) -> Result<()> {
+pub(super) async fn store_parts(connection: &mut Connection, parts: &[ResultPart]) -> Result<()> {
     for part in parts {
         if part.offset == 0 {
             let key = ResultKey { job: part.job.clone(), position: part.position, path: part.path.clone() };
@@ -160,7 +161,7 @@ pub(super) async fn store_parts(connection: &mut AnyConnection, parts: &[ResultP
 }
 
 /// Removes the logs, results, counters, views and keys of a job.
-pub(super) async fn remove_job_data(connection: &mut AnyConnection, job: &str) -> Result<()> {
+pub(super) async fn remove_job_data(connection: &mut Connection, job: &str) -> Result<()> {
     for text in [
         "DELETE FROM logs WHERE job = $1",
         "DELETE FROM results WHERE job = $1",

@@ -1,8 +1,9 @@
 //! Inserts or updates many rows in one statement.
 
-use sqlx::{AnyConnection, AssertSqlSafe};
+use sqlx::AssertSqlSafe;
 
 use super::StoreError;
+use super::pool::Connection;
 
 /// Value of a column.
 pub(super) enum Value {
@@ -16,7 +17,7 @@ const ROWS: usize = 400;
 
 /// Inserts rows, or updates those with the same first `keys` columns. A key must not occur twice.
 pub(super) async fn upsert(
-    connection: &mut AnyConnection,
+    connection: &mut Connection,
     table: &str,
     columns: &[&str],
     keys: usize,

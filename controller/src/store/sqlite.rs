@@ -5,7 +5,9 @@
 
 use splay_drivers::system::file_system::FileSystem;
 use sqlx::sqlite::SqliteConnectOptions;
-use sqlx::{Any, AnyConnection, AnyPool, Connection as _, Error, Executor as _, Transaction};
+use sqlx::{Error, Executor as _, SqliteConnection};
+
+use super::pool::{Pool, Transaction};
 
 /// Whether the URL names an SQLite file on a network file system.
 pub(super) fn is_remote(url: &str) -> bool {
@@ -16,7 +18,7 @@ pub(super) fn is_remote(url: &str) -> bool {
 }
 
 /// A write-ahead log needs shared memory, so SQLite doesn't support it on a network file system.
-pub(super) async fn configure(connection: &mut AnyConnection, is_remote: bool) -> Result<(), Error> {
+pub(super) async fn configure(connection: &mut SqliteConnection, is_remote: bool) -> Result<(), Error> {
     if is_remote {
         match connection.execute("PRAGMA journal_mode = TRUNCATE").await {
             // SQLITE_BUSY: a controller of an earlier release is still using the log, and backing it up has to work.
@@ -34,10 +36,10 @@ pub(super) async fn configure(connection: &mut AnyConnection, is_remote: bool) -
 }
 
 /// Begins a transaction that is part of no other one.
-pub(super) async fn begin(pool: &AnyPool) -> Result<Transaction<'static, Any>, Error> {
+pub(super) async fn begin(pool: &Pool) -> Result<Transaction, Error> {
     loop {
         // sqlx refuses a statement of its caller while it counts an open transaction, and then rolls that one back.
-        match pool.begin_with("BEGIN").await {
+        match pool.acquire().await?.begin(Some("BEGIN")).await {
             Err(Error::InvalidSavePointStatement) => {}
             result => return result,
         }
@@ -45,7 +47,7 @@ pub(super) async fn begin(pool: &AnyPool) -> Result<Transaction<'static, Any>, E
         if connection.is_in_transaction() {
             // With a transaction to roll back, the count is right again.
             connection.execute("BEGIN").await?;
-            drop(connection.begin_with("BEGIN").await);
+            drop(connection.begin(Some("BEGIN")).await);
         }
     }
 }

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splay_protocol::submission::{CHURN_FILE, FAULTS_FILE, TOPOLOGY_FILE};
-use sqlx::{AnyConnection, AssertSqlSafe, Row as _};
+use sqlx::{AssertSqlSafe, Row as _};
 
+use super::pool::Connection;
 use super::{Result, Store, number, parse_record, results, set_aside, text, upsert};
 use crate::state::{JobSpec, Micros};
 
@@ -61,7 +62,7 @@ pub fn record_bytes(spec: &JobSpec, steps: usize) -> u64 {
     JOB_BYTES + description.len() as u64 + ROW_BYTES * (spec.files.len() + steps) as u64
 }
 
-async fn insert_job(connection: &mut AnyConnection, spec: &JobSpec, record_bytes: u64) -> Result<()> {
+async fn insert_job(connection: &mut Connection, spec: &JobSpec, record_bytes: u64) -> Result<()> {
     let row = vec![text(&spec.id), text(&spec.owner), number(spec.submitted_us), number(record_bytes)];
     upsert(connection, "submissions", &["job", "owner", "submitted_us", "record_bytes"], 1, vec![row])
         .await?;
@@ -72,7 +73,7 @@ async fn insert_job(connection: &mut AnyConnection, spec: &JobSpec, record_bytes
     upsert(connection, "job_files", &["job", "sha256", "bytes", "program"], 2, rows).await
 }
 
-async fn insert_files(connection: &mut AnyConnection, mut files: Vec<(String, Vec<u8>)>) -> Result<()> {
+async fn insert_files(connection: &mut Connection, mut files: Vec<(String, Vec<u8>)>) -> Result<()> {
     // In one order: otherwise two transactions with the same files can wait for each other.
     files.sort_unstable_by(|a, b| a.0.cmp(&b.0));
     for (sha256, data) in files {
@@ -82,14 +83,14 @@ async fn insert_files(connection: &mut AnyConnection, mut files: Vec<(String, Ve
     Ok(())
 }
 
-async fn remove_file_if_unused(connection: &mut AnyConnection, sha256: String) -> Result<()> {
+async fn remove_file_if_unused(connection: &mut Connection, sha256: String) -> Result<()> {
     let text = "DELETE FROM files WHERE sha256 = $1 AND NOT EXISTS (SELECT 1 FROM job_files WHERE sha256 = $1) \
                 AND NOT EXISTS (SELECT 1 FROM native WHERE sha256 = $1)";
     sqlx::query(text).bind(sha256).execute(connection).await?;
     Ok(())
 }
 
-async fn release_files(connection: &mut AnyConnection, job: &str, with_program: bool) -> Result<()> {
+async fn release_files(connection: &mut Connection, job: &str, with_program: bool) -> Result<()> {
     let text = "DELETE FROM job_files WHERE job = $1 AND program <= $2 RETURNING sha256";
     let query = sqlx::query(text).bind(job.to_owned()).bind(i64::from(with_program));
     for row in query.fetch_all(&mut *connection).await? {
@@ -99,7 +100,7 @@ async fn release_files(connection: &mut AnyConnection, job: &str, with_program: 
 }
 
 /// Sets the size of a job's record to that of its rows.
-pub(super) async fn measure_record(connection: &mut AnyConnection, job: &str) -> Result<()> {
+pub(super) async fn measure_record(connection: &mut Connection, job: &str) -> Result<()> {
     let sum = |(table, bytes): (&str, &str)| {
         format!("(SELECT COALESCE(SUM({ROW_BYTES} + {bytes}), 0) FROM {table} WHERE job = $1)")
     };
@@ -123,7 +124,7 @@ pub(super) async fn measure_record(connection: &mut AnyConnection, job: &str) ->
 }
 
 /// Removes the rows that a job has after its data and files are gone.
-pub(super) async fn forget_job(connection: &mut AnyConnection, job: &str) -> Result<()> {
+pub(super) async fn forget_job(connection: &mut Connection, job: &str) -> Result<()> {
     for text in [
         "DELETE FROM jobs WHERE id = $1",
         "DELETE FROM job_states WHERE job = $1",
@@ -138,7 +139,7 @@ pub(super) async fn forget_job(connection: &mut AnyConnection, job: &str) -> Res
 }
 
 /// Gives the jobs of earlier versions their rows.
-pub(super) async fn fill_from_earlier_jobs(connection: &mut AnyConnection) -> Result<()> {
+pub(super) async fn fill_from_earlier_jobs(connection: &mut Connection) -> Result<()> {
     let text = "SELECT id FROM jobs WHERE NOT EXISTS (SELECT 1 FROM submissions WHERE job = jobs.id)";
     for row in sqlx::query(text).fetch_all(&mut *connection).await? {
         // One at a time: a record can have the text of a large topology.

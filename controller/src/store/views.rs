@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use splay_model::view::View;
 use splay_protocol::session::InstanceView;
+use sqlx::Row as _;
 use sqlx::any::AnyRow;
-use sqlx::{AnyConnection, Row as _};
 
+use super::pool::Connection;
 use super::rows::{Value, upsert};
 use super::{Result, Store, number, text};
 use crate::state::Micros;
@@ -28,7 +29,7 @@ impl Store {
 
 /// Replaces earlier views of the same instances.
 pub(super) async fn replace(
-    connection: &mut AnyConnection,
+    connection: &mut Connection,
     views: &[(String, Vec<InstanceView>)],
 ) -> Result<()> {
     let mut rows: BTreeMap<(&str, u32), Vec<Value>> = BTreeMap::new();

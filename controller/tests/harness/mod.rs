@@ -88,6 +88,7 @@ impl Controller {
 
     /// Opens the database beside the controller.
     pub async fn database(&self) -> sqlx::AnyPool {
+        sqlx::any::install_default_drivers();
         sqlx::AnyPool::connect(&self.config.database_url()).await.unwrap()
     }
 

@@ -2,7 +2,8 @@
 //! the tests are skipped.
 
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 /// A server that ends when the value is dropped.
 pub struct Postgres {
@@ -22,7 +23,7 @@ impl Postgres {
         versions.sort();
         let bin = versions.pop()?;
         let folder = tempfile::tempdir().unwrap();
-        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = free_port();
         let server = Postgres { folder, bin, port };
         if as_root() {
             assert!(
@@ -40,20 +41,37 @@ impl Postgres {
         self.folder.path().join(name).display().to_string()
     }
 
-    /// Runs a program of the server, which refuses to run as root.
     fn run(&self, program: &str, arguments: &[&str], after: &[&str]) {
-        let program = self.bin.join(program);
-        let mut command = if as_root() {
-            let mut command = Command::new("setpriv");
-            command.args(["--reuid=postgres", "--regid=postgres", "--clear-groups"]).arg(program);
-            command
-        } else {
-            Command::new(program)
-        };
+        let mut command = unprivileged(self.bin.join(program));
         let data = self.path("data");
         command.args(arguments).arg(&data).args(after).current_dir(self.folder.path());
         let status = command.stdout(Stdio::null()).status().unwrap();
         assert!(status.success(), "{command:?}");
+    }
+
+    /// Starts PgBouncer in front of the server, with no settings other than addresses and users. Skips the test without it.
+    pub fn pooler(&self) -> Option<Pooler> {
+        let program = PathBuf::from("/usr/sbin/pgbouncer");
+        if !program.exists() {
+            crate::skip("needs PgBouncer");
+            return None;
+        }
+        let port = free_port();
+        let settings = format!(
+            "[databases]\npostgres = host=127.0.0.1 port={}\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\n\
+             unix_socket_dir =\nauth_type = trust\nauth_file = {}\n",
+            self.port,
+            self.path("users")
+        );
+        std::fs::write(self.path("users"), "\"splay\" \"\"\n").unwrap();
+        std::fs::write(self.path("pgbouncer.ini"), settings).unwrap();
+        let process = unprivileged(program).arg(self.path("pgbouncer.ini")).spawn().unwrap();
+        let mut pooler = Pooler { process, port };
+        while std::net::TcpStream::connect(("127.0.0.1", port)).is_err() {
+            assert!(pooler.process.try_wait().unwrap().is_none(), "PgBouncer has exited");
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        Some(pooler)
     }
 
     /// Returns the seconds until the server probes each of its clients that have sent nothing.
@@ -94,6 +112,33 @@ impl Drop for Postgres {
     fn drop(&mut self) {
         self.run("pg_ctl", &["-m", "immediate", "-D"], &["stop"]);
     }
+}
+
+/// A PgBouncer that ends when the value is dropped.
+pub struct Pooler {
+    process: Child,
+    pub port: u16,
+}
+
+impl Drop for Pooler {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+fn free_port() -> u16 {
+    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+}
+
+/// The servers refuse to run as root.
+fn unprivileged(program: PathBuf) -> Command {
+    if !as_root() {
+        return Command::new(program);
+    }
+    let mut command = Command::new("setpriv");
+    command.args(["--reuid=postgres", "--regid=postgres", "--clear-groups"]).arg(program);
+    command
 }
 
 fn as_root() -> bool {
