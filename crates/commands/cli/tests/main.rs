@@ -10,6 +10,7 @@ mod checks;
 mod churn;
 mod convergence;
 mod costs;
+mod damaged_results;
 mod departures;
 mod descriptors;
 mod doc;

@@ -55,7 +55,10 @@ fn add_files(folder: &Path, below: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>
             run["real_seconds"].take();
             run["finished_at"].take();
             files.insert(path, run.to_string().into_bytes());
-        } else if !["simulation.json", "summary", "counters"].iter().any(|timed| name.contains(timed)) {
+        } else if !["simulation.json", "summary", "counters", "crc32"]
+            .iter()
+            .any(|timed| name.contains(timed))
+        {
             files.insert(path, std::fs::read(entry.path()).unwrap());
         }
     }

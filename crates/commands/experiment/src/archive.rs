@@ -113,6 +113,7 @@ pub fn shipped_file(program: &str, path_in_apps: &str) -> PathBuf {
 /// Puts the experiment, its program and its results into one archive.
 pub fn pack(args: &PackArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
     let loaded = Loaded::open(&args.file, &Selection::default(), args.machines.choice(), cli)?;
+    loaded.refuse_damaged_runs()?;
     let mut report = loaded.report()?;
     let missing = loaded.planned.len() - report.records.len();
     if missing > 0 {

@@ -11,6 +11,7 @@ use splay_common::failure::{Failure, print_status};
 use splay_common::shipped;
 use splay_model::quantity::counted;
 use splay_model::seed::Seeding;
+use splay_reporters::results::ReadError;
 
 use crate::FileArgs;
 use crate::check::CommandLine;
@@ -39,8 +40,11 @@ pub fn note_file(loaded: &Loaded) -> Result<(), Failure> {
     let path = &loaded.experiment.path;
     let path = fs::canonicalize(path).map_err(|source| Failure::Read { path: path.clone(), source })?;
     let text = path.to_string_lossy();
-    let name = &hex::encode(Sha256::digest(text.as_bytes()))[..16];
-    loaded.store.write(&loaded.store.folder().join(FILES).join(name), text.as_bytes())
+    loaded.store.write(&loaded.store.folder().join(FILES).join(note_name(&text)), text.as_bytes())
+}
+
+fn note_name(path: &str) -> String {
+    hex::encode(Sha256::digest(path))[..16].to_owned()
 }
 
 pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
@@ -57,7 +61,7 @@ pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode
     }
     let records: Vec<RunRecord> = store.ids().iter().filter_map(|id| store.record(id)).collect();
     let mut wanted = wanted_runs(&loaded, &records);
-    for file in files(store).iter().filter(|file| file.is_file()) {
+    for file in files(store)?.iter().filter(|file| file.is_file()) {
         // An experiment that cannot be read may still want its runs, so its error ends the command.
         let other = Loaded::of(
             Experiment::load(file, Variant::default())?,
@@ -111,9 +115,25 @@ fn wanted_runs(loaded: &Loaded, records: &[RunRecord]) -> BTreeSet<String> {
     wanted
 }
 
-fn files(store: &Store) -> Vec<PathBuf> {
-    let entries = fs::read_dir(store.folder().join(FILES)).into_iter().flatten().flatten();
-    entries.filter_map(|entry| fs::read_to_string(entry.path()).ok()).map(PathBuf::from).collect()
+/// A damaged note is an error, because the runs of its experiment would be deleted.
+fn files(store: &Store) -> Result<Vec<PathBuf>, Failure> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(store.folder().join(FILES)).into_iter().flatten().flatten() {
+        let path = entry.path();
+        // Another process is writing this one.
+        if path.extension().is_some() {
+            continue;
+        }
+        let text =
+            fs::read_to_string(&path).map_err(|source| Failure::Read { path: path.clone(), source })?;
+        if !path.ends_with(note_name(&text)) {
+            return Err(
+                ReadError::damaged(&path, "it should contain the path of an experiment's file").into()
+            );
+        }
+        files.push(PathBuf::from(text));
+    }
+    Ok(files)
 }
 
 fn size(path: &Path) -> u64 {

@@ -2,12 +2,13 @@
 //! from them when the run is stored.
 
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, ErrorKind};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use splay_common::failure::Failure;
 use splay_model::script::Script;
+use splay_reporters::results::ReadError;
 
 /// The file that the table is made from.
 pub const EVENTS: &str = "events.jsonl";
@@ -45,11 +46,22 @@ struct FaultEvent {
 
 /// Writes the table of a run that has just ended.
 pub fn write(results: &Path) -> Result<(), Failure> {
-    let Ok(file) = File::open(results.join(EVENTS)) else { return Ok(()) };
-    // Nearly all lines are output, which needn't be parsed.
-    let lines =
-        BufReader::new(file).lines().map_while(Result::ok).filter(|line| line.contains(r#""event":"fault""#));
-    let mut events: Vec<FaultEvent> = lines.filter_map(|line| serde_json::from_str(&line).ok()).collect();
+    let path = results.join(EVENTS);
+    let failed = |source| Failure::Read { path: path.clone(), source };
+    let mut file = match File::open(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        opened => BufReader::new(opened.map_err(failed)?),
+    };
+    let mut events: Vec<FaultEvent> = Vec::new();
+    let mut line = Vec::new();
+    // A run that was killed can leave a last line without its end.
+    while file.read_until(b'\n', &mut line).map_err(failed)? > 0 && line.ends_with(b"\n") {
+        // Nearly all lines are output, which needn't be parsed.
+        if String::from_utf8_lossy(&line).contains(r#""event":"fault""#) {
+            events.push(serde_json::from_slice(&line).map_err(|problem| ReadError::damaged(&path, problem))?);
+        }
+        line.clear();
+    }
     events.sort_by(|one, other| one.at.total_cmp(&other.at));
     let mut rows: Vec<FaultTime> = Vec::new();
     for FaultEvent { at, fault, over } in events {

@@ -20,6 +20,7 @@ mod factor;
 mod families;
 mod faults;
 mod file;
+mod integrity;
 mod interval;
 mod launch;
 mod level;
@@ -396,8 +397,10 @@ fn runs_are(count: usize) -> String {
 fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, Failure> {
     loaded.warn_of_changed_files();
     loaded.warn_of_programs_without_metrics();
+    loaded.refuse_damaged_runs()?;
     let mut report = loaded.report()?;
     if let Some(protocol) = loaded.protocol(file)? {
+        protocol.refuse_damaged_runs()?;
         report.protocol = Report { is_silent: true, ..protocol.report()? }.compared_values()?;
     }
     if report.records.is_empty() && loaded.store.spoiled(&loaded.planned).is_empty() {

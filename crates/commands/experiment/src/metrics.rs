@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use splay_chart::original_text;
 use splay_reporters::counted::WIRE_BYTES;
 use splay_reporters::counters::COLUMNS;
 use splay_reporters::measures::{ACTIVE, Timed, is_auxiliary, service_throughput, workload_seconds};
@@ -65,7 +66,15 @@ impl Sample {
 
 /// The samples of a run.
 pub fn samples(folder: &Path) -> Vec<Sample> {
-    parts::read_part(folder, "samples.csv").into_deserialize().flatten().collect()
+    let mut samples: Vec<Sample> =
+        parts::read_part(folder, "samples.csv").into_deserialize().flatten().collect();
+    for Sample { measure, key, site, .. } in &mut samples {
+        for cell in [measure, key].into_iter().chain(site) {
+            let quote_length = cell.len() - original_text(cell).len();
+            cell.drain(..quote_length);
+        }
+    }
+    samples
 }
 
 /// Samples by the name of their measure.
@@ -89,9 +98,8 @@ pub fn measures_by_site(
     let workloads = Workloads::of(&samples, of_run);
     let mut sites: BTreeMap<String, Vec<Sample>> = BTreeMap::new();
     for mut sample in samples {
-        if let Some(site) = sample.site.take().as_deref().map(parts::site_name).filter(|site| is_wanted(site))
-        {
-            sites.entry(site.to_owned()).or_default().push(sample);
+        if let Some(site) = sample.site.take().filter(|site| is_wanted(site)) {
+            sites.entry(site).or_default().push(sample);
         }
     }
     sites.into_iter().map(|(site, samples)| (site, workloads.measures(samples, warm_up))).collect()

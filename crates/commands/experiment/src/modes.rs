@@ -105,7 +105,11 @@ impl Loaded {
         if record.mode.is_some() || release::has_earlier_model(&record.version) {
             return Ok(record.mode.clone());
         }
-        let options = StoredOptions::read(&self.store.run(&record.id))?;
+        // Only a warning depends on the mode, so a run without the file simply has none.
+        let options = match StoredOptions::read(&self.store.run(&record.id)) {
+            Err(error) if error.is_missing() => return Ok(None),
+            options => options?,
+        };
         if record.engine == Engine::Run {
             let is_on = options.jit.as_bool();
             return Ok(is_on.map(|is_on| Mode::Jit(if is_on { Jit::On } else { Jit::Off }).to_string()));

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::path::Path;
 
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use serde_json::Value;
-use splay_chart::spreadsheet_text;
+use splay_chart::{original_text, spreadsheet_text};
 use splay_common::failure::Failure;
 use splay_report::Engine;
 use splay_reporters::counted::{Reported, names};
@@ -76,7 +76,11 @@ pub fn keep_parts(results: &Path, run: &str, summary: Option<&Summary>) -> Resul
     faults::write(results)?;
     for (name, _) in TABLES {
         let path = results.join(name);
-        let Ok(text) = fs::read(&path) else { continue };
+        let text = match fs::read(&path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            Err(source) => return Err(Failure::Read { path, source }),
+        };
         let mut rows = Vec::with_capacity(text.len() * 2);
         for row in whole_rows(&text).skip(1) {
             rows.extend_from_slice(run.as_bytes());
@@ -113,7 +117,7 @@ pub fn compressed(text: &[u8]) -> std::io::Result<Vec<u8>> {
 }
 
 /// Reads a table of a run. The rows have the columns of [`TABLES`], with the run before them. No rows: the run has no
-/// such table.
+/// such table. The store only hands out runs whose tables are [intact](crate::integrity).
 pub fn read_part(results: &Path, name: &str) -> csv::Reader<Box<dyn Read>> {
     let columns = TABLES.iter().find(|(table, _)| *table == name).expect("one of the tables").1;
     let header = std::io::Cursor::new(format!("run,{columns}\n"));
@@ -157,7 +161,7 @@ pub fn instances(results: &Path) -> Vec<Instance> {
             number: cell("instance")?.parse().ok()?,
             starts: cell("starts")?.parse().ok()?,
             group: cell("group").unwrap_or_default().to_owned(),
-            site: cell("site").filter(|site| !site.is_empty()).map(|site| site_name(site).to_owned()),
+            site: cell("site").filter(|site| !site.is_empty()).map(|site| original_text(site).to_owned()),
             live: number("live"),
             counts: INSTANCE_COUNTS.map(|(_, column)| number(column)),
         })
@@ -186,22 +190,19 @@ pub fn fault_times(folder: &Path) -> Vec<FaultTime> {
     read_part(folder, faults::NAME).into_deserialize().flatten().collect()
 }
 
-/// The name in a cell, without the quote that keeps a spreadsheet from running it as a formula.
-pub fn site_name(cell: &str) -> &str {
-    cell.strip_prefix('\'').filter(|name| spreadsheet_text(name) == cell).unwrap_or(cell)
-}
-
 /// Tables that a repeated simulation gives again.
 pub const REPEATED: [&str; 6] =
     [TABLES[0].0, counters::NAME, traffic::NAME, traffic::DROPS_NAME, traffic::WIRE_NAME, faults::NAME];
 
-/// The rows of one of the tables in [`REPEATED`], without the `ignored` columns.
+/// The rows of one of the tables in [`REPEATED`], without the `ignored` columns. Releases differ in which texts they
+/// guard against spreadsheets, so these are the original ones.
 pub fn repeated_rows(results: &Path, name: &str, ignored: &[&str]) -> Vec<csv::StringRecord> {
     let mut reader = read_part(results, name);
     let names = reader.headers().cloned().unwrap_or_default();
     let columns: Vec<usize> = (0..names.len()).filter(|column| !ignored.contains(&&names[*column])).collect();
-    let kept =
-        |row: csv::StringRecord| columns.iter().map(|column| row.get(*column).unwrap_or_default()).collect();
+    let kept = |row: csv::StringRecord| {
+        columns.iter().map(|column| original_text(row.get(*column).unwrap_or_default())).collect()
+    };
     reader.records().flatten().map(kept).collect()
 }
 

@@ -198,7 +198,11 @@ fn add_program(
     results: &Path,
     record: &mut RunRecord,
 ) -> Result<(), Failure> {
-    let mut list = loaded_program::read_list(results);
+    let mut list = match loaded_program::read_list(results) {
+        // The run may have been killed, or its disk may have filled up, while it wrote the list.
+        Err(_) if !record.succeeded() => Vec::new(),
+        list => list?,
+    };
     let mut sources = Vec::new();
     for file in &list {
         sources.push((file.name.clone(), read_file(&results.join(loaded_program::FOLDER).join(&file.name))?));

@@ -1,6 +1,6 @@
 //! The folder of an experiment: a folder for each run, written aside and renamed when whole.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,13 +11,14 @@ use splay_common::opened_files;
 use splay_common::pool::own_command;
 use splay_files::staleness::WorkingFolder;
 use splay_machines::OPENED_FILES;
+use splay_reporters::results::{self, ReadError};
 use splay_reporters::summary::Summary;
 
-use crate::metrics;
 use crate::plan::{Candidate, PlannedRun};
 use crate::provenance::Build;
 use crate::row::{DEFINITIONS, RunRecord};
 use crate::session::Session;
+use crate::{integrity, metrics};
 
 /// The folder of an experiment.
 #[derive(Debug)]
@@ -28,14 +29,16 @@ pub struct Store {
     pub build: Build,
     /// By main file: the names in [`Store::versions_folder`].
     versions: Mutex<BTreeMap<String, Vec<String>>>,
+    /// The runs whose files this process has already checked.
+    intact: Mutex<BTreeSet<String>>,
 }
 
 impl Store {
     /// The folder beside others' results: `RUNS/experiments/NAME`.
     pub fn new(runs: &Path, name: &str) -> Store {
         let folder = runs.join("experiments").join(name);
-        let (session, working_folder, build, versions) = Default::default();
-        Store { folder, session, working_folder, build, versions }
+        let (session, working_folder, build, versions, intact) = Default::default();
+        Store { folder, session, working_folder, build, versions, intact }
     }
 
     /// The command of a process that runs in the working folder, and leaves the list of its inputs in `folder`.
@@ -122,6 +125,8 @@ impl Store {
 
     /// Puts a whole run in its place. It replaces a run that is there, unless that one `counts`.
     pub fn keep(&self, record: &RunRecord, results: &Path, counts: impl Fn() -> bool) -> Result<(), Failure> {
+        let checksums = serde_json::json!(integrity::checksums(results)?).to_string();
+        self.write(&results.join(integrity::CHECKSUMS), checksums.as_bytes())?;
         let text = serde_json::to_vec_pretty(record).expect("plain data always has a JSON form");
         self.write(&results.join("run.json"), &text)?;
         let place = self.run(&record.id);
@@ -158,7 +163,11 @@ impl Store {
     }
 
     pub fn record(&self, id: &str) -> Option<RunRecord> {
-        serde_json::from_slice(&fs::read(self.run(id).join("run.json")).ok()?).ok()
+        self.read_record(id).ok()
+    }
+
+    fn read_record(&self, id: &str) -> Result<RunRecord, ReadError> {
+        results::read(&self.run(id).join("run.json"))
     }
 
     /// The names of all runs, whatever they belong to.
@@ -183,9 +192,14 @@ impl Store {
         changes.collect::<Option<Vec<String>>>()?.pop()
     }
 
-    /// The record of a run that is whole, and whose files have not changed. If several builds have made one, it is this build's,
-    /// or else the latest. See [`Store::refresh`].
+    /// Like [`Store::find`], but a damaged run counts as missing.
     pub fn read(&self, run: &PlannedRun) -> Option<RunRecord> {
+        self.find(run).ok()?
+    }
+
+    /// The record of a run whose input files have not changed. If several builds have made one, it is this build's, or else the
+    /// latest. The error names a file of the run that is missing or damaged. See [`Store::refresh`].
+    pub fn find(&self, run: &PlannedRun) -> Result<Option<RunRecord>, ReadError> {
         let mut records = self.stored(run);
         records.retain(|record| {
             !record.is_spoiled && record.read_files.first_change(&run.app, &self.working_folder).is_none()
@@ -193,12 +207,24 @@ impl Store {
         let rank = |record: &RunRecord| {
             (self.build.has_made(record), record.finished_at as u64, record.version.clone())
         };
-        let mut record = records.into_iter().max_by_key(rank)?;
+        let Some(mut record) = records.into_iter().max_by_key(rank) else {
+            // A folder only gets its name once it has a record.
+            for candidate in self.candidates(run).iter().filter(|candidate| self.run(&candidate.id).exists())
+            {
+                self.read_record(&candidate.id)?;
+            }
+            return Ok(None);
+        };
         let folder = self.run(&record.id);
+        let intact = || self.intact.lock().unwrap_or_else(PoisonError::into_inner);
+        if !intact().contains(&record.id) {
+            integrity::check(&folder, &record)?;
+            intact().insert(record.id.clone());
+        }
         let path = folder.join("run.json");
         if record.definitions < DEFINITIONS {
             record.definitions = DEFINITIONS;
-            let summary = Summary::read_if_present(&folder).ok()?;
+            let summary = Summary::read_if_present(&folder)?;
             record.figures = metrics::of_run(&folder, summary.as_ref());
             record.counted = crate::parts::counted(&folder, summary.as_ref());
             // Without a place for them, they are computed each time.
@@ -207,7 +233,7 @@ impl Store {
         // The same run may have got other names since.
         record.levels.clone_from(&run.levels);
         record.engine = run.engine;
-        Some(record)
+        Ok(Some(record))
     }
 
     /// The latest attempts at those runs that their machines have left without a result.

@@ -43,9 +43,27 @@ impl Loaded {
         of.iter().copied().filter(is_missing).filter(|run| seen.insert(run.key())).collect()
     }
 
+    /// Fails if a planned run is damaged, because a table without it would have other numbers than before.
+    pub fn refuse_damaged_runs(&self) -> Result<(), Failure> {
+        let Some(damage) = self.planned.iter().find_map(|run| self.store.find(run).err()) else {
+            return Ok(());
+        };
+        print_status(
+            "a stored run is incomplete; restore its files, or repeat it with `splay experiment run`",
+        );
+        Err(damage.into())
+    }
+
     /// Says why runs that the store has are executed again, and warns before new runs join those of another build.
     pub fn explain_missing(&self, missing: &[&PlannedRun], options: &RunOptions) {
         self.warn_of_changed_files();
+        let mut damages = missing.iter().filter_map(|run| self.store.find(run).err());
+        if let Some(first) = damages.next() {
+            print_status(&format!(
+                "treating {} as missing: {first}",
+                counted(1 + damages.count(), "stored run")
+            ));
+        }
         let mut in_other_mode = missing
             .iter()
             .filter(|run| self.store.read(run).is_some_and(|record| has_other_mode(run, &record)));

@@ -155,7 +155,9 @@ pub fn add<'a>(
         .map(|run| (run.id, run.values))
         .collect();
     for record in missing {
-        let values = computed.get(&record.id).cloned().unwrap_or_default();
+        let no_result =
+            || Failure::Usage(format!("{}: it returned nothing for run {}", file.display(), record.id));
+        let values = computed.get(&record.id).cloned().ok_or_else(no_result)?;
         let kept = Kept { definition: definition_for(record), read_files: read_files.clone(), values };
         let text = serde_json::to_vec(&kept).expect("plain data always has a JSON form");
         store.write(&Kept::path(store, record), &text)?;

@@ -28,7 +28,7 @@ pub use number::{in_detail, number, with_margin};
 pub use picture::Picture;
 pub use prefix::{data_unit, prefix_of};
 pub use svg::stacked_svg;
-pub use text::{one_line, spreadsheet_text};
+pub use text::{one_line, original_text, spreadsheet_text};
 
 /// A point of a line.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -19,9 +19,19 @@ pub fn one_line(text: &str) -> String {
 
 /// Puts `'` before a text that a spreadsheet would run as a formula. A number such as `-5` or `-5%` stays as it is.
 pub fn spreadsheet_text(text: &str) -> String {
-    let is_number = text.trim_end_matches('%').parse::<f64>().is_ok_and(f64::is_finite);
-    let is_formula = text.trim_start().starts_with(['=', '+', '-', '@']) && !is_number;
-    if is_formula { format!("'{text}") } else { text.to_owned() }
+    if needs_quote(text) { format!("'{text}") } else { text.to_owned() }
+}
+
+/// The reverse of [`spreadsheet_text`].
+pub fn original_text(cell: &str) -> &str {
+    cell.strip_prefix('\'').filter(|text| needs_quote(text)).unwrap_or(cell)
+}
+
+/// A formula that already has quotes gets one more, or it would lose one when it's read back.
+fn needs_quote(text: &str) -> bool {
+    let text = text.trim_start_matches('\'');
+    text.trim_start().starts_with(['=', '+', '-', '@'])
+        && !text.trim_end_matches('%').parse::<f64>().is_ok_and(f64::is_finite)
 }
 
 #[cfg(test)]
@@ -35,6 +45,15 @@ mod tests {
             one_line("\n  at 1s crash {1}\r\n  at 2s crash {2}\n"),
             "at 1s crash {1}; at 2s crash {2}"
         );
+    }
+
+    #[test]
+    fn every_short_text_is_read_back_unchanged() {
+        let parts = ["", "'", "=", "-", "5", " ", "a"];
+        for number in 0..7_usize.pow(4) {
+            let text: String = (0..4).map(|place| parts[number / 7_usize.pow(place) % 7]).collect();
+            assert_eq!(original_text(&spreadsheet_text(&text)), text);
+        }
     }
 
     #[test]

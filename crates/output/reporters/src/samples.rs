@@ -49,6 +49,7 @@ impl SampleFile {
             let group = has_groups.then(|| self.run.group_of(*instance));
             let site = has_sites.then(|| self.run.site_of(*instance).map(spreadsheet_text));
             let seconds = rounded_seconds(*at);
+            let [name, key] = [name, key].map(|text| spreadsheet_text(text));
             file.serialize((seconds, instance, name, value, key, group.as_slice(), site.as_slice()))?;
         }
         Ok(())

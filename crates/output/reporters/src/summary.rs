@@ -1,6 +1,7 @@
 //! Writes the summary of a run: a few lines for the terminal, summary.txt with a row per instance, and
 //! summary.json with all metrics.
 
+mod abridged;
 mod json;
 
 use std::collections::BTreeMap;

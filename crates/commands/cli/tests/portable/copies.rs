@@ -10,7 +10,7 @@ use crate::support::Workspace;
 /// Returns the files that a run has loaded from outside the workspace.
 fn borrowed_files(workspace: &Workspace) -> Vec<String> {
     let app = std::fs::read_dir(workspace.path().join("tried")).unwrap().next().unwrap().unwrap();
-    let files = read_list(&app.path().join("latest"));
+    let files = read_list(&app.path().join("latest")).unwrap();
     assert!(!files.is_empty());
     shell(workspace, "rm -r tried");
     files
@@ -84,7 +84,7 @@ fn an_incomplete_copy_from_an_earlier_release_gets_its_modules() {
 fn loaded_files(workspace: &Workspace) -> BTreeMap<String, Vec<u8>> {
     let results = workspace.folder_of_results();
     let content = |name: &str| std::fs::read(results.join("program").join(name)).unwrap();
-    read_list(&results).into_iter().map(|file| (file.name.clone(), content(&file.name))).collect()
+    read_list(&results).unwrap().into_iter().map(|file| (file.name.clone(), content(&file.name))).collect()
 }
 
 #[test]

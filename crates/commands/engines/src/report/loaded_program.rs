@@ -11,7 +11,7 @@ use splay_common::program_files::{folder_of, module_files};
 use splay_files::code::{self, LoadedFile, Origin};
 use splay_report::event::Event;
 use splay_reporters::reporter::{Reporter, ReporterError};
-use splay_reporters::results::{Results, WriteError};
+use splay_reporters::results::{ReadError, Results, WriteError, read_if_present};
 use splay_reporters::run_state::RunState;
 use splay_reporters::warnings::warn;
 
@@ -31,8 +31,8 @@ pub struct ProgramFile {
 }
 
 /// Reads the list of a run. A run that failed before it had results has none.
-pub fn read_list(results: &Path) -> Vec<ProgramFile> {
-    serde_json::from_slice(&std::fs::read(results.join(LIST)).unwrap_or_default()).unwrap_or_default()
+pub fn read_list(results: &Path) -> Result<Vec<ProgramFile>, ReadError> {
+    Ok(read_if_present(&results.join(LIST))?.unwrap_or_default())
 }
 
 pub fn sha256(content: impl AsRef<[u8]>) -> String {

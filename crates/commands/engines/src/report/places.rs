@@ -1,5 +1,6 @@
 //! The site of each instance in the topology, for places.csv and the other tables of a run.
 
+use splay_chart::spreadsheet_text;
 use splay_model::topology::{SiteNames, Sites, Topology};
 
 use crate::spec::{Engine, RunSpec};
@@ -10,7 +11,7 @@ pub fn places_table(topology: &Topology, sites: &[u32], spec: &RunSpec<impl Engi
     let run = spec.description();
     let mut table = format!("position,place{}\n", group("group"));
     for (position, site) in (1..).zip(sites) {
-        let site = topology.site_name(*site as usize).replace('"', "\"\"");
+        let site = spreadsheet_text(&topology.site_name(*site as usize)).replace('"', "\"\"");
         table += &format!("{position},\"{site}\"{}\n", group(run.group_of(position).unwrap_or_default()));
     }
     table

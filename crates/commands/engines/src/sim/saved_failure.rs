@@ -49,7 +49,7 @@ pub fn record(
     let task = SimTask { record, is_repetition: true, ..SimTask::quiet(spec.clone(), runs) };
     let exits = execute_all([task.command()].into_iter(), 1, interrupt, None)?;
     let run = runs.join(&spec.name).join("latest");
-    for file in read_list(&run) {
+    for file in read_list(&run)? {
         results.write_below(FOLDER, &file.name, &read_file(&run.join(FOLDER).join(&file.name))?)?;
     }
     for file in std::fs::read_dir(run.join(HISTORIES)).into_iter().flatten().flatten() {

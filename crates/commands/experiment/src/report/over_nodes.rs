@@ -90,9 +90,7 @@ impl View<'_> {
         let mut samples = self.samples_after(&whole_run, measure, Duration::ZERO);
         let early = samples.extract_if(.., |sample| !sample.is_after(self.warm_up));
         let begun: BTreeSet<String> = early.map(|sample| sample.key).collect();
-        let is_here = |sample: &Sample| {
-            record.site.is_none() || sample.site.as_deref().map(parts::site_name) == record.site.as_deref()
-        };
+        let is_here = |sample: &Sample| record.site.is_none() || sample.site == record.site;
         samples.into_iter().filter(|sample| is_here(sample) && !begun.contains(&sample.key)).collect()
     }
 

@@ -222,9 +222,9 @@ impl Report<'_> {
             let mut own = engine_metrics(&parts::instances(&folder), &run.figures);
             if own.values().all(Metrics::is_empty) {
                 own.extend(
-                    metrics::samples(&folder).into_iter().filter_map(|sample| {
-                        Some((parts::site_name(&sample.site?).to_owned(), Metrics::new()))
-                    }),
+                    metrics::samples(&folder)
+                        .into_iter()
+                        .filter_map(|sample| Some((sample.site?, Metrics::new()))),
                 );
             }
             for (site, metrics) in own {

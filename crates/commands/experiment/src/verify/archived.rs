@@ -9,6 +9,7 @@ use splay_common::failure::Failure;
 use splay_common::program_files::read_file;
 use splay_engines::report::loaded_program::sha256;
 use splay_engines::sim::release;
+use splay_reporters::results::read_if_present;
 
 use crate::archive::{ArchivedRun, INDEX, Index, RESULTS, shipped_file};
 use crate::loaded::Loaded;
@@ -40,14 +41,7 @@ pub struct Archived {
 
 impl Archived {
     pub fn open(folder: &Path) -> Result<Archived, Failure> {
-        let path = folder.join(INDEX);
-        let index: Option<Index> = match fs::read(&path) {
-            Ok(text) => Some(
-                serde_json::from_slice(&text)
-                    .map_err(|error| Failure::Read { path: path.clone(), source: error.into() })?,
-            ),
-            Err(_) => None,
-        };
+        let index: Option<Index> = read_if_present(&folder.join(INDEX))?;
         if index.as_ref().is_some_and(|index| index.definitions > DEFINITIONS) {
             let message = format!("{}: this archive was made by a newer version of splay", folder.display());
             return Err(Failure::Usage(message));

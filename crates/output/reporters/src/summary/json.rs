@@ -15,6 +15,7 @@ use splay_report::checks::{Check, CheckState, Checks};
 use splay_report::event::{StopCause, UsageFields};
 use splay_report::{EndReason, MessageCounts, ResourceUsage};
 
+use super::abridged::AbridgedSummary;
 use crate::counted::Reported;
 use crate::machines::{MachineClock, Outage};
 use crate::results::{self, ReadError};
@@ -72,12 +73,17 @@ pub struct Summary {
 impl Summary {
     /// Reads the summary in a run's results folder.
     pub fn read(results: &Path) -> Result<Summary, ReadError> {
-        results::read(&results.join(SUMMARY))
+        let path = results.join(SUMMARY);
+        results::read(&path)
+            .or_else(|error| results::read::<AbridgedSummary>(&path).map(Summary::from).or(Err(error)))
     }
 
     /// For a run that may have failed before it wrote a summary.
     pub fn read_if_present(results: &Path) -> Result<Option<Summary>, ReadError> {
-        results::read_if_present(&results.join(SUMMARY))
+        match Summary::read(results) {
+            Err(error) if error.is_missing() => Ok(None),
+            read => read.map(Some),
+        }
     }
 
     /// See [`results::read_after_exit`].
