@@ -260,6 +260,24 @@ async fn programs_can_verify_the_certificate() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: runs in real time"]
+async fn metrics_at_the_default_path_show_ordinary_users_only_their_own_usage() {
+    let folder = tempfile::tempdir().unwrap();
+    let controller = Controller::start(config(folder.path())).await;
+    let _splayds = controller.splayds(1, 4, InstanceBehaviour::forever()).await;
+    let (ann, bob) = (controller.user("ann").await, controller.user("bob").await);
+    ann.submit(job(1, json!({}))).await;
+    let scrape = async |client: &Client| client.send_to(Method::GET, "/metrics", &[], Vec::new()).await;
+    for client in [&ann, &controller.client] {
+        assert!(scrape(client).await.text().contains("splay_seats_held{user=\"ann\"}"));
+    }
+    let of_bob = scrape(&bob).await.text();
+    assert!(of_bob.contains("splay_seats 4") && !of_bob.contains("\"ann\""), "{of_bob}");
+    assert_eq!(scrape(&bob.with("")).await.status, 401);
+    controller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
 async fn the_dashboard_asks_for_figures_that_exist_and_rates_of_counters() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;

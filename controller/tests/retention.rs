@@ -113,6 +113,7 @@ async fn expired_logs_and_results_are_removed_and_reported() {
             client.send(Method::GET, &format!("/jobs/{id}/results/1/out/data.csv"), None).await.status,
             404
         );
+        assert_eq!(client.send(Method::GET, &format!("/jobs/{id}/results.tar"), None).await.status, 404);
         assert!(!folder.path().join("results").join(id).exists());
         let job = client.get(&format!("/jobs/{id}")).await;
         let last = job["history"].as_array().unwrap().last().unwrap();

@@ -27,12 +27,10 @@ use splay_drivers::emulation::{EmulatedNetwork, JobTraffic};
 use splay_drivers::real::RealDriver;
 use splay_drivers::real::perimeter::{Perimeter, PerimeterConfig};
 use splay_import::churn::expand_schedule;
-use splay_model::access::OWN_LINKS_VARIABLE;
 use splay_model::churn::ChurnSchedule;
 use splay_model::groups::Groups;
-use splay_model::queues::Queues;
 use splay_model::seed::Seed;
-use splay_model::topology::{Pins, SiteNames, Sites, Topology};
+use splay_model::topology::{SiteNames, Sites, Topology};
 use splay_model::{ListError, NodeLists};
 use splay_protocol::session::{JobNodes, ShippedFile};
 use splay_protocol::submission::CHURN_FILE;
@@ -264,7 +262,11 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
     let lists = build_lists(&setup, nodes, seed)?;
     let placed = place_nodes(&setup, nodes, seed)?;
     let sites = placed.as_ref().map_or_else(Sites::default, |(topology, sites)| {
-        Sites::new(SiteNames::of_environment(&setup.environment), topology, sites)
+        Sites::new(
+            setup.environment.site_names.clone().unwrap_or(SiteNames::Numbered(String::new())),
+            topology,
+            sites,
+        )
     });
     let lists = RwLock::new(Arc::new(lists.with_sites(sites)));
     let blacklist = RwLock::new(setup.blacklist.clone());
@@ -303,7 +305,7 @@ fn build_lists(setup: &JobSetup, nodes: &JobNodes, seed: Seed) -> Result<NodeLis
     let size = (nodes.list_size > 0).then_some(nodes.list_size);
     let lists = NodeLists::new(setup.job.as_str(), nodes.nodes.clone(), nodes.list_type, size, seed)
         .map_err(|error: ListError| error.to_string())?
-        .with_name(&setup.name, setup.environment.clone())
+        .with_name(&setup.name, &setup.environment)
         .with_etcd(&setup.etcd);
     match local_positions(nodes).find(|at| *at == 0 || *at > lists.total()) {
         Some(position) => Err(format!("position {position}: the job has {} nodes", lists.total())),
@@ -340,8 +342,9 @@ fn place_nodes(setup: &JobSetup, nodes: &JobNodes, seed: Seed) -> Result<Option<
     // Controllers of releases 0.1.0 and 0.2.0 send the user's file, in any format.
     let topology = splay_import::topology::parse(&text).map_err(|error| wrong(&error))?;
     let shuffled = (order.shuffled == 1).then_some(seed);
-    let pins = Pins::of_environment(&setup.environment, topology.sites())?;
-    let groups = Groups::of_environment(&setup.environment, nodes.nodes.len() as u32);
+    let pins = setup.environment.pins.clone().unwrap_or_default();
+    pins.check(topology.sites())?;
+    let groups = Groups::of_environment(&setup.environment.variables, nodes.nodes.len() as u32);
     let sites = pins.place(&groups, nodes.nodes.len(), topology.sites(), shuffled);
     Ok(Some((Arc::new(topology), sites)))
 }
@@ -355,9 +358,9 @@ fn build_traffic(
     seed: Seed,
 ) -> Result<Option<Arc<JobTraffic>>, String> {
     let limits = &setup.limits;
-    let groups = Groups::of_environment(&setup.environment, nodes.nodes.len() as u32)
-        .with_access(&setup.environment)?;
-    let queues = Queues::of_environment(&setup.environment)?;
+    let groups = Groups::of_environment(&setup.environment.variables, nodes.nodes.len() as u32)
+        .with_access(&setup.environment.variables)?;
+    setup.environment.check()?;
     let mut emulation = EmulatedNetwork::of_job(placed, &groups, &nodes.nodes, limits.ports, seed);
     if let Some(JobFaults { plan, .. }) = faults {
         emulation = Some(EmulatedNetwork::faulty(
@@ -368,8 +371,8 @@ fn build_traffic(
             seed,
         ));
     }
-    let mut emulation = emulation.map(|network| network.with_queues(queues));
-    if setup.environment.contains_key(OWN_LINKS_VARIABLE) {
+    let mut emulation = emulation.map(|network| network.with_queues(setup.environment.queues));
+    if setup.environment.has_own_links {
         emulation = emulation.map(EmulatedNetwork::with_own_links);
     }
     let rates = [

@@ -2,7 +2,6 @@
 //! (u32, big-endian) and a bencoded message of at most [`MAX_MESSAGE_BYTES`]. Times are local, in
 //! microseconds since 1970.
 
-use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
 
@@ -10,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use splay_model::Limits;
+use splay_model::environment::Environment;
 use splay_model::message_kind::CountsByKind;
 use splay_model::seed::Seeding;
 use splay_protocol::session::{
@@ -78,7 +78,7 @@ pub struct JobSetup {
     /// Values of `arg`.
     pub arguments: Vec<String>,
     /// Values of `job.env`.
-    pub environment: BTreeMap<String, String>,
+    pub environment: Environment,
     /// Limits of each instance.
     pub limits: Limits,
     pub seed: String,

@@ -32,7 +32,7 @@ async fn a_job_runs_from_deployment_to_its_end() {
 
     controller.settle_clock(&mut session).await;
     let mut order = job("j1", 3, HELLO);
-    order.environment.insert("colour".into(), "blue".into());
+    order.environment.variables.insert("colour".into(), "blue".into());
     order.arguments = vec!["one".into()];
     let at_us = controller.start(&mut session, &order, HELLO, Duration::from_millis(300)).await;
     assert_eq!(splayd.jobd_pids().len(), 1);

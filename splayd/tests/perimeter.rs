@@ -73,7 +73,7 @@ impl Machine {
 fn order(id: &str, seats: u32, source: &str, arguments: &[&str]) -> JobOrder {
     JobOrder {
         arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect(),
-        environment: [("KEY".to_owned(), "secret".to_owned())].into(),
+        environment: std::collections::BTreeMap::from([("KEY".to_owned(), "secret".to_owned())]).into(),
         limits: Limits { ports: 3, ..Limits::default() },
         ..job(id, seats, source)
     }
@@ -91,7 +91,7 @@ fn reaches(calls: &str, others: &str) -> Vec<String> {
 
 /// Makes a probe try to end the job, and wait long for the answers that must come.
 fn ends_job(order: &mut JobOrder) {
-    order.environment.insert("END".to_owned(), "yes".to_owned());
+    order.environment.variables.insert("END".to_owned(), "yes".to_owned());
     order.arguments.push("20".to_owned());
 }
 

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use splay_protocol::api::{InstanceState, JobState, SplaydState};
+use splay_protocol::api::{InstanceState, JobState, Role, SplaydState};
 use splay_protocol::session::Ending;
 
 use super::{ApiResult, ApiState, Caller};
@@ -106,7 +106,7 @@ fn ending_name(ending: Ending) -> &'static str {
     }
 }
 
-pub async fn metrics(State(app): State<Arc<ApiState>>, _caller: Caller) -> ApiResult<Response> {
+pub async fn metrics(State(app): State<Arc<ApiState>>, caller: Caller) -> ApiResult<Response> {
     let figures = figures(&app).await?;
     let mut text = String::new();
     // A counter falls only when the controller starts again; Prometheus knows that.
@@ -147,11 +147,19 @@ pub async fn metrics(State(app): State<Arc<ApiState>>, _caller: Caller) -> ApiRe
         let value = value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
         format!("{{{name}=\"{value}\"}}")
     };
-    let held = figures.held.iter().map(|(user, seats)| (labelled("user", user), *seats)).collect();
-    gauge("seats_held", "Seats that the jobs of a user hold.", held);
+    // As with the list of jobs, an ordinary user only sees their own.
+    let by_user = |values: &BTreeMap<String, u64>| {
+        let visible =
+            values.iter().filter(|(user, _)| caller.user.role != Role::User || **user == caller.user.name);
+        visible.map(|(user, value)| (labelled("user", user), *value)).collect()
+    };
+    gauge("seats_held", "Seats that the jobs of a user hold.", by_user(&figures.held));
     let used = app.hub.query(|state| state.seat_seconds(now_us())).await?;
-    let used = used.iter().map(|(user, seconds)| (labelled("user", user), *seconds)).collect();
-    gauge("seat_seconds", "Seats by the time that a user's jobs held them in the last 30 days.", used);
+    gauge(
+        "seat_seconds",
+        "Seats by the time that a user's jobs held them in the last 30 days.",
+        by_user(&used),
+    );
     let machines = |of: fn(&(u64, u64)) -> u64| {
         figures.machines.iter().map(|(name, seats)| (labelled("splayd", name), of(seats))).collect()
     };

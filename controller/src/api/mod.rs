@@ -315,6 +315,8 @@ pub fn router(app: ApiState, limit: Duration) -> Router {
         .route("/jobs/{id}/results/{position}/{*path}", get(results::result));
     Router::new()
         .nest(splay_protocol::api::BASE, v1)
+        // Prometheus looks here by default.
+        .route("/metrics", get(metrics::metrics))
         .route(PATH, get(session))
         .route(&format!("{ETCD_PATH}/{{job}}"), get(keys::connect))
         .merge(crate::web::router())

@@ -403,6 +403,8 @@ mod tests {
             }
         }
         routes.sort();
+        // `/metrics` is also served at the root.
+        routes.dedup();
         let mut described: Vec<(String, String)> =
             OPERATIONS.iter().map(|(path, method, ..)| ((*path).to_owned(), (*method).to_owned())).collect();
         described.sort();

@@ -64,6 +64,9 @@ pub async fn archive(
     Path(id): Path<String>,
 ) -> ApiResult<Response> {
     super::jobs::visible_spec(&app, &caller, &id).await?;
+    if super::jobs::view_job(&app, &id, |_, job| job.progress.removed_us).await?.flatten().is_some() {
+        return Err(ApiError::new(ErrorCode::NotFound, format!("the results of job {id} have been removed")));
+    }
     let slot = app.open_stream(&caller)?;
     let mut files = app.store.results(&id).await?;
     files.retain(|file| file.received_bytes >= file.bytes);

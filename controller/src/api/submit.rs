@@ -11,13 +11,11 @@ use axum::http::header::CONTENT_TYPE;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest as _, Sha256};
-use splay_model::access::{ACCESS_VARIABLE, OWN_LINKS_VARIABLE};
+use splay_model::access::ACCESS_VARIABLE;
 use splay_model::churn::ChurnSchedule;
 use splay_model::groups::Groups;
 use splay_model::quantity::{size_and_limit_text, size_text};
-use splay_model::queues::Queues;
 use splay_model::scenario::TestbedFaults;
-use splay_model::topology::{Pins, SITES_VARIABLE};
 use splay_protocol::api::{ErrorCode, FileInfo, Role, SplaydState, Submit, Submitted};
 use splay_protocol::session::EtcdAccess;
 use splay_protocol::submission::Submission;
@@ -78,8 +76,8 @@ pub async fn submit(
             .values()
             .any(|splayd| splayd.state == SplaydState::Online && splayd.record.info.access < 2)
     };
-    if environment.contains_key(OWN_LINKS_VARIABLE) && app.hub.query(has_earlier_splayd).await? {
-        environment.remove(OWN_LINKS_VARIABLE);
+    if environment.has_own_links && app.hub.query(has_earlier_splayd).await? {
+        environment.has_own_links = false;
     }
     files.extend(submit.submission.faults.clone().map(|text| (FAULTS_FILE.to_owned(), text.into_bytes())));
     let spec = build_spec(&app, &caller, submit, &files).await?;
@@ -248,8 +246,8 @@ async fn build_spec(
     check_submission(&submission).map_err(ApiError::bad)?;
     let faults = submission.faults.as_deref().map(TestbedFaults::parse).transpose();
     let faults = faults.map_err(|error| ApiError::bad(format!("submission.faults: {error}")))?;
-    for name in faults.iter().flat_map(TestbedFaults::variables) {
-        submission.environment.entry(name.to_owned()).or_default();
+    if let Some(faults) = &faults {
+        faults.add_needs(&mut submission.environment);
     }
     let total: usize = files.iter().map(|(_, data)| data.len()).sum();
     check_size(files.len(), total, app.config.upload_bytes)
@@ -322,28 +320,29 @@ fn describe_file(path: &str, data: &[u8]) -> FileInfo {
 
 /// The topology of a job as the controller understands it, in a form that splayds of all releases read alike.
 fn parsed_topology(submission: &mut Submission) -> Result<Option<String>, String> {
-    Groups::of_environment(&submission.environment, submission.instances)
-        .with_access(&submission.environment)?;
-    Queues::of_environment(&submission.environment)?;
-    splay_model::processor::Cores::of_environment(&submission.environment)?;
-    if submission.environment.contains_key(ACCESS_VARIABLE) {
-        submission.environment.entry(OWN_LINKS_VARIABLE.to_owned()).or_default();
-    }
+    let environment = &mut submission.environment;
+    environment.check()?;
+    Groups::of_environment(&environment.variables, submission.instances)
+        .with_access(&environment.variables)?;
+    environment.has_own_links |= environment.variables.contains_key(ACCESS_VARIABLE);
     let Some(text) = &submission.topology else { return Ok(None) };
     let topology =
         splay_import::topology::parse(text).map_err(|error| format!("submission.topology: {error}"))?;
-    Pins::of_environment(&submission.environment, topology.sites())?;
+    if let Some(pins) = &environment.pins {
+        pins.check(topology.sites())?;
+    }
     if topology.sites() < submission.instances as usize {
-        submission.environment.entry(SITES_VARIABLE.to_owned()).or_default();
+        environment.pins.get_or_insert_default();
     }
     if topology.needs_modelnet_extensions() {
-        submission.environment.entry(ACCESS_VARIABLE.to_owned()).or_default();
+        environment.variables.entry(ACCESS_VARIABLE.to_owned()).or_default();
     }
-    if topology.limits_bandwidth() {
-        submission.environment.entry(OWN_LINKS_VARIABLE.to_owned()).or_default();
-    }
+    environment.has_own_links |= topology.limits_bandwidth();
     Ok(Some(topology.to_text()))
 }
+
+/// The script is part of the job's record, which the controller keeps in memory.
+const MAX_FAULTS_BYTES: usize = 256 << 10;
 
 fn check_submission(submission: &Submission) -> Result<(), String> {
     let s = submission;
@@ -379,8 +378,15 @@ fn check_submission(submission: &Submission) -> Result<(), String> {
     for (name, length) in [("name", s.name.len()), ("arguments", s.arguments.iter().map(String::len).sum())] {
         within(&format!("{name} (bytes)"), length as f64, 0.0, if name == "name" { 200.0 } else { 65536.0 })?;
     }
-    within("faults (bytes)", s.faults.as_ref().map_or(0, String::len) as f64, 0.0, 262_144.0)?;
-    let environment: usize = s.environment.iter().map(|(name, value)| name.len() + value.len()).sum();
+    if let Some(faults) = s.faults.as_ref().filter(|faults| faults.len() > MAX_FAULTS_BYTES) {
+        return Err(format!(
+            "submission.faults: the script takes {} bytes, including any traces of rates that it names, but a testbed \
+             accepts at most {MAX_FAULTS_BYTES}; cut each trace to the length of the run, or give it fewer rows",
+            faults.len()
+        ));
+    }
+    let environment: usize =
+        s.environment.to_variables().iter().map(|(name, value)| name.len() + value.len()).sum();
     within("environment (bytes)", environment as f64, 0.0, 65536.0)?;
     if s.mandatory.len() > s.instances as usize && s.churn.is_none() {
         return Err(format!(

@@ -176,6 +176,9 @@ pub struct JobProgress {
     /// The splayd's name for each part of the job that has not ended regularly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interrupted_splayds: Vec<String>,
+    /// The releases that its splayds had when they started its instances.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub releases: BTreeSet<String>,
     /// Time at which its logs and results were removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_us: Option<Micros>,
@@ -238,6 +241,7 @@ impl JobProgress {
             result_bytes: 0,
             left_out_results: 0,
             interrupted_splayds: Vec::new(),
+            releases: BTreeSet::new(),
             removed_us: None,
             logs_removed_us: None,
             judgement: None,

@@ -3,9 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use splay_model::access::{LINK_FAULTS_VARIABLE, OWN_LINKS_VARIABLE};
+use splay_model::access::ACCESS_VARIABLE;
 use splay_model::quantity::size_and_limit_text;
-use splay_model::queues::{DISCIPLINE_VARIABLE, PACKETS_VARIABLE};
 use splay_protocol::api::SplaydState;
 
 use super::job::NativeBuild;
@@ -33,7 +32,7 @@ impl Mismatch {
 }
 
 /// Splayds by how they match a job.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Survey<'a> {
     pub known: Vec<&'a Splayd>,
     pub fitting: Vec<&'a Splayd>,
@@ -166,24 +165,24 @@ fn lasting_mismatch(splayd: &Splayd, request: &PlacementRequest<'_>) -> Option<S
     {
         return Some("are too old for shuffled sites without `--seeding 1`".to_owned());
     }
+    let environment = &submission.environment;
     // Both came with the same release.
-    if submission.environment.contains_key(splay_model::topology::SITES_VARIABLE) && info.seeding == 0 {
+    if environment.pins.is_some() && info.seeding == 0 {
         return Some("are too old for shared or pinned sites".to_owned());
     }
-    if submission.environment.contains_key(splay_model::access::ACCESS_VARIABLE) && info.access == 0 {
+    if environment.variables.contains_key(ACCESS_VARIABLE) && info.access == 0 {
         return Some("are too old for access links, NAT or this topology".to_owned());
     }
-    let of_links = [OWN_LINKS_VARIABLE, PACKETS_VARIABLE, DISCIPLINE_VARIABLE];
-    if info.access < 2 && of_links.iter().any(|name| submission.environment.contains_key(*name)) {
+    if info.access < 2 && (environment.has_own_links || !environment.queues.is_default()) {
         return Some("are too old for this job's limited links or queues".to_owned());
     }
     if submission.faults.is_some() && info.faults == 0 {
         return Some("are too old for faults".to_owned());
     }
-    if splay_model::processor::Cores::are_set(&submission.environment) && info.cores == 0 {
+    if environment.cores.are_set() && info.cores == 0 {
         return Some("are too old for several cores".to_owned());
     }
-    if submission.environment.contains_key(LINK_FAULTS_VARIABLE) && info.faults < 2 {
+    if environment.has_link_faults && info.faults < 2 {
         return Some("are too old for bursty loss and for `uplink` and `downlink` rules".to_owned());
     }
     if request.spec.private && info.proofs == 0 {

@@ -709,15 +709,17 @@ impl State {
 
     /// Checks the queue soon, because seats may be free. Several calls cause one check.
     fn review_queue_soon(&mut self, now: Micros) {
-        const SOON: Micros = 100_000;
-        if !self.queue.is_empty()
-            && !self
-                .timers
-                .iter()
-                .take_while(|(at, _)| *at <= now + SOON)
-                .any(|(_, timer)| *timer == Timer::Queue)
-        {
+        if !self.queue.is_empty() && self.next_queue_review(now).is_none() {
             self.set_timer(now + SOON, Timer::Queue);
         }
     }
+
+    /// The time of the queue's next review, if that is soon.
+    fn next_queue_review(&self, now: Micros) -> Option<Micros> {
+        let mut soon = self.timers.iter().take_while(|(at, _)| *at <= now + SOON);
+        soon.find(|(_, timer)| *timer == Timer::Queue).map(|(at, _)| *at)
+    }
 }
+
+/// Each review surveys all splayds, so the events of this period share one.
+const SOON: Micros = 100_000;

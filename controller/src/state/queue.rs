@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use splay_model::environment::Environment;
 use splay_protocol::api::{JobState, QueuePlace, SeatHolder, SplaydState};
 use splay_protocol::submission::Submission;
 
@@ -37,7 +38,7 @@ pub(super) fn kind_of(job: &Job) -> u64 {
         scheduled_at: None,
         queue_timeout: 0.0,
         arguments: Vec::new(),
-        environment: BTreeMap::new(),
+        environment: Environment { variables: BTreeMap::new(), ..job.spec.submission.environment.clone() },
         churn: None,
         topology: None,
         seed: None,
@@ -188,9 +189,16 @@ impl State {
 
     /// Reviews one queued job.
     pub(super) fn review_queued(&mut self, now: Micros, id: &str) {
-        if !self.waits_for_schedule(now, id)
-            && let Err(error) = self.try_to_deploy(now, id, &self.claims(now))
+        if self.waits_for_schedule(now, id) {
+            return;
+        }
+        // Seats may have become free since the last review, and the jobs that have waited for them get the first chance.
+        if self.queue.len() > 1
+            && let Some(review) = self.next_queue_review(now)
         {
+            return self.set_timer(review.max(now) + 1, Timer::Job(id.to_owned()));
+        }
+        if let Err(error) = self.try_to_deploy(now, id, &self.claims(now)) {
             self.wait_or_give_up(now, id, &error);
         }
     }

@@ -222,6 +222,7 @@ impl State {
             // The initial starts are events of the schedule too. A later start without a step is that of a fault.
             job.progress.churn_done += u64::from(job.churn.is_some());
         }
+        job.progress.releases.extend(self.splayds.get(splayd).map(|known| known.record.info.version.clone()));
         self.membership_changed(now, id, false);
         self.changed.progress.insert(id.to_owned());
         self.changed.hosts.insert((id.to_owned(), splayd.to_owned()));

@@ -134,6 +134,7 @@ impl State {
             app: job.spec.app.clone(),
             files: job.spec.files.clone(),
             members: (1..=job.instances()).filter_map(member).collect(),
+            releases: job.progress.releases.iter().cloned().collect(),
             messages: job.progress.messages.clone(),
             start_skew: spread(late),
             churn,

@@ -1,8 +1,7 @@
 //! Options of jobs.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
+use splay_model::environment::Environment;
 use splay_model::seed::Seeding;
 use splay_model::{Limits, ListType};
 use splay_protocol::submission::Submission;
@@ -34,7 +33,7 @@ pub struct StoredSubmission {
     max_time: f64,
     grace_time: f64,
     arguments: Vec<String>,
-    environment: BTreeMap<String, String>,
+    environment: Environment,
     churn: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     faults: Option<String>,

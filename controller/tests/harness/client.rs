@@ -100,11 +100,21 @@ impl Client {
         headers: &[(&str, &str)],
         body: Vec<u8>,
     ) -> Reply {
+        self.send_to(method, &format!("/api/v1{path}"), headers, body).await
+    }
+
+    /// `path` starts at the server's root.
+    pub async fn send_to(
+        &self,
+        method: Method,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Vec<u8>,
+    ) -> Reply {
         let stream = connect(self.address, self.fingerprint).await.unwrap();
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.unwrap();
         let driver = tokio::spawn(connection);
-        let mut request =
-            Request::builder().method(method).uri(format!("/api/v1{path}")).header("host", "localhost");
+        let mut request = Request::builder().method(method).uri(path).header("host", "localhost");
         if !self.token.is_empty() {
             request = request.header("authorization", format!("Bearer {}", self.token));
         }

@@ -344,7 +344,7 @@ pub fn job(id: &str, seats: u32, source: &str) -> JobOrder {
         app: "app.lua".into(),
         files: vec![app],
         arguments: vec![],
-        environment: BTreeMap::new(),
+        environment: Default::default(),
         limits: Limits::default(),
         seed: "1".into(),
         seeding: Seeding::V2,

@@ -65,6 +65,19 @@ fn who_holds_least_is_served_first_but_nobody_waits_for_ever() {
 }
 
 #[test]
+fn a_new_job_does_not_take_seats_that_have_just_become_free() {
+    let mut sim = Simulation::new(1, 4);
+    sim.submit_for("ann", "running", job(4, 600.0));
+    sim.submit_for("ann", "waiting", job(4, 600.0));
+    sim.finish("running");
+    assert_eq!((sim.state.splayds()["s1"].used, sim.state_of("waiting").0), (0, JobState::Queued));
+    sim.submit_for("ann", "new", job(4, 600.0));
+    sim.sleep(2.0);
+    assert_eq!((sim.state_of("waiting").0, sim.state_of("new").0), (JobState::Running, JobState::Queued));
+    assert!(sim.state_of("new").1.contains("0 of their 4 seats are free"));
+}
+
+#[test]
 fn a_drained_splayd_finishes_what_it_has() {
     let mut sim = Simulation::new(2, 4);
     sim.submit_for("ann", "a", job(4, 600.0));

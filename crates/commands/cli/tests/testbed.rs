@@ -498,10 +498,13 @@ fn the_guide_is_true() {
 #[test]
 #[ignore = "full tier: runs in real time"]
 fn the_reference_names_every_key_that_differs_from_its_option() {
+    use splay_engines::job::{flags, option_files};
     let reference = include_str!("../../../../docs/reference/jobs.md");
-    for key in splay_protocol::submission::KEYS {
-        let differs = key.name.replace('_', "-") != key.flag || !key.old.is_empty();
-        let row = format!("| `{}` | `--{}` |", key.name, key.flag);
+    for key in option_files::keys() {
+        let flag = flags::flag(key).get_long().unwrap();
+        let differs =
+            key.replace('_', "-") != flag || option_files::OLD_KEYS.iter().any(|(_, name)| *name == key);
+        let row = format!("| `{key}` | `--{flag}` |");
         assert_eq!(reference.contains(&row), differs, "{row}");
     }
 }

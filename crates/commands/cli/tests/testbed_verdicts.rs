@@ -52,12 +52,20 @@ fn every_command_shows_the_same_verdict_after_a_kill_or_the_time_limit() {
              splay job $id --checks --json >checks.json
              splay logs $id -f 2>followed
              splay delete $id
+             splay results $id -o saved 2>&1 || echo download $?
              kill -9 $(cat $SPLAY_UP/controller.pid)
              until splay job $id --json >job.json; do sleep 0.1; done
              splay job $id"
         );
         let outcome = inside(&workspace, 2, &script).ended(0);
-        for text in ["status 1\n", "checks      violated\n", "is not linearizable", "a=2:down=1"] {
+        for text in [
+            "status 1\n",
+            "have been removed",
+            "download 16\n",
+            "checks      violated\n",
+            "is not linearizable",
+            "a=2:down=1",
+        ] {
             assert!(outcome.out.contains(text), "{text}: {outcome:#?}");
         }
         assert!(workspace.read("followed").contains("violated checks: "));

@@ -20,7 +20,6 @@ mod common;
 pub(crate) mod json;
 pub mod recorded_files;
 
-use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -29,8 +28,8 @@ use serde::{Deserialize, Serialize};
 use splay_common::failure::Failure;
 use splay_common::shell::shell_line;
 use splay_common::shipped::{describe, without_folder};
+use splay_model::environment::Environment;
 use splay_model::groups::Groups;
-use splay_model::processor::CORES_VARIABLE;
 use splay_model::seed::Seed;
 use splay_report::RunDescription;
 use splay_reporters::instance_set::InstanceSet;
@@ -115,10 +114,11 @@ pub trait Engine: Clone + Serialize {
 }
 
 impl<E: Engine> RunSpec<E> {
-    /// The variables of `job.env` that describe the nodes: their groups and their cores.
-    pub fn environment(&self) -> BTreeMap<String, String> {
-        let mut environment = self.groups.environment();
-        environment.extend(self.common.cores.map(|cores| (CORES_VARIABLE.to_owned(), cores.to_string())));
+    /// What describes the nodes: their groups and their cores.
+    pub fn environment(&self) -> Environment {
+        let mut environment = Environment::default();
+        environment.add_groups(&self.groups);
+        environment.cores.of_all = self.common.cores;
         environment
     }
 

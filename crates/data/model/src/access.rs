@@ -12,14 +12,6 @@ use crate::quantity::{exact_rate_text, rate};
 /// properties that splayds up to release 0.4.0 would ignore, so that the controller keeps it away from them.
 pub const ACCESS_VARIABLE: &str = "SPLAY_ACCESS";
 
-/// The controller sets this variable if each splayd is to apply its own nodes' access links. That changes what the splayds
-/// send to each other, so all of them need release 0.6.0 or later.
-pub const OWN_LINKS_VARIABLE: &str = "SPLAY_OWN_LINKS";
-
-/// The controller sets this variable if a job's faults include bursty loss or the rates of access links, which splayds up to
-/// release 0.6.0 can't read.
-pub const LINK_FAULTS_VARIABLE: &str = "SPLAY_LINK_FAULTS";
-
 /// How long a NAT keeps a UDP mapping after the last outgoing datagram: the minimum that RFC 4787 allows.
 pub const MAPPING_LIFETIME: Duration = Duration::from_secs(120);
 

@@ -64,6 +64,8 @@ pub enum DepartureKind {
     OmittedRequests,
     /// Samples, reports or files didn't arrive.
     MissingResults,
+    /// A job's splayds had different releases.
+    MixedReleases,
     /// Also any kind of a later release.
     #[serde(other)]
     Other,

@@ -12,7 +12,6 @@ use std::fmt;
 use serde::{Serialize, Serializer};
 
 use crate::access::{ACCESS_VARIABLE, Access};
-use crate::processor::GROUP_CORES_VARIABLE;
 use crate::regions::REGIONS;
 use crate::sites::Sites;
 pub use group::Group;
@@ -241,7 +240,7 @@ impl Groups {
     }
 
     /// The variables of `job.env` for `splay.groups`. A number is `replicas=4`, and a share `attackers=20/96`. A second
-    /// variable holds the access links, such as `home:up=20Mbps:nat`, and a third the cores.
+    /// variable holds the access links, such as `home:up=20Mbps:nat`.
     pub fn environment(&self) -> BTreeMap<String, String> {
         let word = |SizedGroup { group, members, candidates, .. }: &SizedGroup| match group.size {
             Size::Count(_) => format!("{}={members}", group.name),
@@ -251,12 +250,7 @@ impl Groups {
         let with_access = self.sizes().filter(|(group, _)| group.sets_access());
         let access: Vec<_> =
             with_access.map(|(group, _)| format!("{}:{}", group.name, group.access)).collect();
-        let cores = self.sizes().filter_map(|(group, _)| Some(format!("{}={}", group.name, group.cores?)));
-        let variables = [
-            (VARIABLE.to_owned(), text),
-            (ACCESS_VARIABLE.to_owned(), access.join(",")),
-            (GROUP_CORES_VARIABLE.to_owned(), cores.collect::<Vec<_>>().join(",")),
-        ];
+        let variables = [(VARIABLE.to_owned(), text), (ACCESS_VARIABLE.to_owned(), access.join(","))];
         variables.into_iter().filter(|(_, text)| !text.is_empty()).collect()
     }
 }

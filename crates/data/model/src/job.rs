@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
+use crate::processor::Cores;
 use crate::{Node, NodeList, NodeLists};
 
 /// How the nodes of a node list are chosen.
@@ -78,6 +79,10 @@ impl Job {
     /// Variables that the user set (`job.env`).
     pub fn environment(&self) -> &BTreeMap<String, String> {
         &self.lists.data().environment
+    }
+
+    pub fn cores(&self) -> &Cores {
+        &self.lists.data().cores
     }
 
     /// URL of the key store that the instances share; empty: there is none (`job.etcd`).

@@ -8,6 +8,7 @@ pub mod access;
 pub mod churn;
 pub mod departure;
 pub mod drops;
+pub mod environment;
 pub mod errno;
 pub mod faults;
 pub mod groups;

@@ -9,6 +9,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::churn::LiveSet;
+use crate::environment::Environment;
+use crate::processor::Cores;
 use crate::seed::{Purpose, Seed, draw};
 use crate::topology::Sites;
 use crate::{Job, ListType, Node};
@@ -68,6 +70,7 @@ pub(crate) struct JobData {
     seed: Seed,
     pub name: String,
     pub environment: BTreeMap<String, String>,
+    pub cores: Cores,
     pub etcd: String,
     sites: Sites,
 }
@@ -138,6 +141,7 @@ impl NodeLists {
             seed,
             name: String::new(),
             environment: BTreeMap::new(),
+            cores: Cores::default(),
             etcd: String::new(),
             sites: Sites::default(),
         });
@@ -153,10 +157,12 @@ impl NodeLists {
         Arc::make_mut(&mut Arc::make_mut(&mut self.0).data)
     }
 
-    /// Adds the job's name and the user's variables.
-    pub fn with_name(mut self, name: &str, environment: BTreeMap<String, String>) -> NodeLists {
+    /// Adds the job's name and environment.
+    pub fn with_name(mut self, name: &str, environment: &Environment) -> NodeLists {
         let data = self.data_mut();
-        (data.name, data.environment) = (name.to_owned(), environment);
+        data.name = name.to_owned();
+        data.environment = environment.to_variables();
+        data.cores = environment.cores.clone();
         self
     }
 

@@ -1,16 +1,10 @@
 //! The modelled processors of a job's nodes: their cores, and what `--cpu-model` charges. Pure.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
 use crate::quantity::{check_delay_unit, duration, duration_text, seconds};
-
-/// The variable of `job.env` with the number of cores of every node whose group sets none.
-pub const CORES_VARIABLE: &str = "SPLAY_NODE_CORES";
-/// The variable with the cores of groups, such as `replicas=8,clients=2`.
-pub const GROUP_CORES_VARIABLE: &str = "SPLAY_GROUP_CORES";
 
 /// Each event of a processor takes time in proportion to its busy cores.
 const MAX_CORES: u32 = 1024;
@@ -21,36 +15,22 @@ pub fn cores(text: &str) -> Result<u32, String> {
     count.ok_or_else(|| format!("`{text}` is not a number of cores from 1 to {MAX_CORES}"))
 }
 
-/// The cores that a job's environment gives to its nodes.
-#[derive(Debug, Default, PartialEq)]
-pub struct Cores<'a> {
+/// The cores that a job gives to its nodes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Cores {
+    /// Of every node whose group sets none.
     pub of_all: Option<u32>,
-    of_groups: Vec<(&'a str, u32)>,
+    pub of_groups: Vec<(String, u32)>,
 }
 
-impl<'a> Cores<'a> {
-    pub fn of_environment(environment: &'a BTreeMap<String, String>) -> Result<Self, String> {
-        let of_all = environment.get(CORES_VARIABLE).map(|text| cores(text)).transpose();
-        let words = environment.get(GROUP_CORES_VARIABLE).into_iter().flat_map(|text| text.split(','));
-        let of_group = |word: &'a str| {
-            let (name, count) = word.split_once('=').unwrap_or((word, ""));
-            cores(count).map(|count| (name, count))
-        };
-        let of_groups = words.map(of_group).collect::<Result<_, _>>();
-        Ok(Cores {
-            of_all: of_all.map_err(|problem| format!("{CORES_VARIABLE}: {problem}"))?,
-            of_groups: of_groups.map_err(|problem| format!("{GROUP_CORES_VARIABLE}: {problem}"))?,
-        })
-    }
-
-    /// Whether a job's environment says anything about cores.
-    pub fn are_set(environment: &BTreeMap<String, String>) -> bool {
-        environment.contains_key(CORES_VARIABLE) || environment.contains_key(GROUP_CORES_VARIABLE)
+impl Cores {
+    pub fn are_set(&self) -> bool {
+        *self != Cores::default()
     }
 
     /// The cores of a node in this group, or in none.
     pub fn of_member(&self, group: Option<&str>) -> u32 {
-        let own = self.of_groups.iter().find(|(name, _)| Some(*name) == group);
+        let own = self.of_groups.iter().find(|(name, _)| Some(name.as_str()) == group);
         own.map(|(_, count)| *count).or(self.of_all).unwrap_or(1)
     }
 }

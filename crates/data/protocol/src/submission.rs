@@ -1,22 +1,11 @@
-//! Options of a job. They come from three sources: the reservation header of the program's file, a TOML file,
-//! and the command line; the later source wins. The keys are the same everywhere, and an unknown key is an
-//! error.
-
-mod draft;
-mod header;
-mod keys;
-mod table;
+//! The options of a job, as the controller receives them.
 
 use std::collections::BTreeMap;
-
-pub use draft::{Draft, KeyError, Note, Value};
-pub use header::read_header;
-pub use keys::{KEYS, Key};
-pub use table::read_toml;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use splay_model::environment::Environment;
 use splay_model::seed::Seeding;
 use splay_model::{Limits, ListType};
 
@@ -63,7 +52,8 @@ pub struct Submission {
     /// `arg[1]`, `arg[2]`, ...
     pub arguments: Vec<String>,
     /// `job.env`.
-    pub environment: BTreeMap<String, String>,
+    #[schemars(with = "BTreeMap<String, String>")]
+    pub environment: Environment,
     /// Text of a churn trace or script.
     pub churn: Option<String>,
     /// Text of a fault script. Joins and leaves belong in `churn`.
@@ -139,7 +129,7 @@ impl Default for Submission {
             max_time: 10_000.0,
             grace_time: 5.0,
             arguments: Vec::new(),
-            environment: BTreeMap::new(),
+            environment: Environment::default(),
             churn: None,
             faults: None,
             topology: None,
@@ -187,14 +177,4 @@ pub struct Near {
     pub longitude: f64,
     /// Radius in kilometres (great circle).
     pub distance: f64,
-}
-
-/// An error in a file with submission options.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{line}: {message}")]
-pub struct FileError {
-    /// Line, from 1.
-    pub line: usize,
-    /// The reason, with the key.
-    pub message: String,
 }

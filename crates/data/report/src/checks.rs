@@ -130,6 +130,7 @@ pub enum Gap {
     IncompleteHistory,
     NeedsTime,
     Twins,
+    MixedReleases,
 }
 
 impl Gap {
@@ -147,9 +148,11 @@ impl Gap {
             | Gap::SomeInstances
             | Gap::LostMemory
             | Gap::LackedNode => CheckState::Held,
-            Gap::NeedsSimulation | Gap::IncompleteHistory | Gap::NeedsTime | Gap::Twins => {
-                CheckState::NotSupported
-            }
+            Gap::NeedsSimulation
+            | Gap::IncompleteHistory
+            | Gap::NeedsTime
+            | Gap::Twins
+            | Gap::MixedReleases => CheckState::NotSupported,
             _ => CheckState::NeverExercised,
         }
     }
@@ -197,6 +200,7 @@ impl fmt::Display for Gap {
             Gap::NeedsSimulation => "only a simulation sees all nodes at the same instant",
             Gap::IncompleteHistory => "the testbed couldn't deliver all of it: it exceeds max_log_bytes, an operation exceeds 1 MiB, or a splayd is lost or too old",
             Gap::NeedsTime => "messages can take any time in an exploration; use `splay hunt`",
+            Gap::MixedReleases => "some instances ran on splayds of release 0.6.0 or earlier, which ignore its `level`; keep the job off them with --splayd-version",
             Gap::Twins => "the judge would query the Byzantine nodes too",
         })
     }

@@ -125,7 +125,7 @@ impl Simulation {
         let reference = format!("sim-{}", config.seed);
         let lists =
             NodeLists::consecutive(reference, nodes, config.list_type, config.list_size, config.seed)?
-                .with_name("", config.environment.clone())
+                .with_name("", &config.environment)
                 .with_sites(config.sites.clone())
                 .with_etcd(&format!("http://{ETCD}"))
                 .with_start(EPOCH);

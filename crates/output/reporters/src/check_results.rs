@@ -212,6 +212,7 @@ impl CheckResults {
                 HistoryResult::Held(strength) => Ok(strength),
                 HistoryResult::NoSuccess => Err(Gap::NoSuccess),
                 HistoryResult::UncertainClocks => Err(Gap::UncertainClocks),
+                HistoryResult::MixedReleases => Err(Gap::MixedReleases),
                 HistoryResult::Undecided(undecided) => {
                     self.undecided.push(undecided);
                     Err(Gap::TooLong)
@@ -338,6 +339,28 @@ mod tests {
              [1] write(5) -> ok, from 0.001 s to 0.002 s\n    [2] read() -> nil, from 0.003 s to 0.004 s"
         );
         assert_eq!(violation.concerned, [1, 2]);
+    }
+
+    #[test]
+    fn levels_that_differ_are_only_a_violation_if_every_splayd_knows_levels() {
+        use splay_report::Session;
+        use splay_report::checks::CheckState::{NotSupported, Violated};
+        let thread = Some(Session::Thread(1));
+        for (session, state) in [(None, NotSupported), (thread.clone(), Violated)] {
+            let mut results = CheckResults::default();
+            results.apply(MS(0), 1, &stage("r", CheckKind::History, CheckStage::Registered));
+            for (instance, level, session) in
+                [(1, Level::Linearizable, session), (2, Level::Causal, thread.clone())]
+            {
+                for (phase, session) in [(invoke("write", &["5"]), session), (Phase::Ok(vec![]), None)] {
+                    let (history, model) = ("r".into(), Model::Register);
+                    let report = CheckReport::Operation { history, model, level, session, number: 1, phase };
+                    results.apply(MS(1), instance, &report);
+                }
+            }
+            results.conclude(MS(9), DEFAULT_CHECK_TIME);
+            assert_eq!(Vec::from(results.checks(Gap::TimeLimit))[0].state, state);
+        }
     }
 
     #[test]

@@ -17,19 +17,15 @@ use splay_report::{CheckReport, Session};
 use crate::check_results::{CheckResults, DEFAULT_CHECK_TIME};
 use crate::conditions::Conditions;
 
-/// Carries `--check-time` in seconds. Older controllers would reject a new field in the submission.
-const CHECK_TIME_VARIABLE: &str = "SPLAY_CHECK_TIME";
-
 pub fn set_check_time(submission: &mut Submission, time: Duration) {
     if time != DEFAULT_CHECK_TIME {
-        submission.environment.insert(CHECK_TIME_VARIABLE.to_owned(), time.as_secs_f64().to_string());
+        submission.environment.check_time = Some(time);
     }
 }
 
 /// The time for checking each of a job's histories.
 pub fn check_time(submission: &Submission) -> Duration {
-    let seconds = submission.environment.get(CHECK_TIME_VARIABLE).and_then(|text| text.parse().ok());
-    seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).unwrap_or(DEFAULT_CHECK_TIME)
+    submission.environment.check_time.unwrap_or(DEFAULT_CHECK_TIME)
 }
 
 /// The report that an instance has made; `None`: it isn't about a check, or comes from a later release.

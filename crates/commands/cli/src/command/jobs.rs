@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use splay_common::failure::Failure;
+use splay_common::failure::{Failure, print_status};
 use splay_common::shell::shell_line;
 use splay_model::groups::sizes_in_environment;
 use splay_model::quantity::{counted, size_text};
@@ -16,7 +16,7 @@ use splay_protocol::api::{
     Spread, Verdict, thread_deaths,
 };
 use splay_protocol::session::Ending;
-use splay_report::checks::Checks;
+use splay_report::checks::{Checks, word_of};
 use splay_reporters::instance_set::InstanceSet;
 
 use crate::testbed::client::path_segment;
@@ -194,6 +194,18 @@ pub fn show(args: JobArgs) -> Result<ExitCode, Failure> {
                 args.id
             )));
         }
+        for stored in &job.checks {
+            if checks.iter().any(|check| check.name == stored.name)
+                && !checks
+                    .iter()
+                    .any(|check| check.name == stored.name && word_of(check.state) == stored.state)
+            {
+                print_status(&format!(
+                    "note: the controller stored `{}` as {} when the job ended; this is how today's rules judge its reports",
+                    stored.name, stored.state
+                ));
+            }
+        }
         args.target.show(&checks, checks_table)?;
         return Ok(ExitCode::SUCCESS);
     }
@@ -262,7 +274,8 @@ fn about(job: &Job, only: Option<&InstanceSet>, all: bool) -> String {
     field("job", format!("{} {}", summary.id, summary.name));
     field("description", job.submission.description.clone());
     field("arguments", shell_line(&job.submission.arguments));
-    field("groups", sizes_in_environment(&job.submission.environment));
+    field("groups", sizes_in_environment(&job.submission.environment.variables));
+    field("releases", job.releases.join(", "));
     field("owner", summary.owner.clone());
     field("state", format!("{}{why}", state_text(summary.state)));
     field("checks", verdict_text(job));
@@ -488,7 +501,7 @@ pub fn kill(args: KillArgs) -> Result<ExitCode, Failure> {
         match client.send_empty("POST", &format!("/jobs/{}/kill", path_segment(id)), Some(&kill)) {
             Ok(()) => args.target.confirm(&format!("killing {id}"))?,
             Err(failure) if args.ids.len() > 1 && failure.status() == 9 => {
-                splay_common::failure::print_status(&format!("{id}: {failure}"));
+                print_status(&format!("{id}: {failure}"));
                 failed = Some(failure.status());
             }
             Err(failure) => return Err(failure),

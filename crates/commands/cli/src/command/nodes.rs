@@ -37,11 +37,16 @@ pub struct NodesArgs {
 }
 
 fn state(splayd: &Splayd) -> String {
+    format!("{}{}", word(splayd.state), restrictions(splayd))
+}
+
+/// What keeps jobs away from a splayd, with a comma before each item.
+fn restrictions(splayd: &Splayd) -> String {
     let full = splayd.status.as_ref().is_some_and(|status| status.disk_full);
     let kept = splayd.exclusive.as_ref().map_or_else(String::new, |job| format!(", kept for {job}"));
     let more = [(splayd.drained, ", drained"), (full, ", disk full")];
     let more = more.into_iter().filter(|(holds, _)| *holds).map(|(_, text)| text);
-    format!("{}{}{kept}", word(splayd.state), more.collect::<String>())
+    more.collect::<String>() + &kept
 }
 
 fn word(state: SplaydState) -> &'static str {
@@ -288,7 +293,10 @@ fn about(splayd: &Splayd) -> String {
         }
     };
     field("splayd", format!("{} {}", splayd.id, splayd.name));
-    field("state", format!("{} since {}", state(splayd), local_time(splayd.since)));
+    field(
+        "state",
+        format!("{} since {}{}", word(splayd.state), local_time(splayd.since), restrictions(splayd)),
+    );
     field("enrolled", local_time(splayd.enrolled_at));
     field("labels", labels(splayd));
     field("address", format!("{}, ports {} to {}", splayd.address, splayd.ports.0, splayd.ports.1));

@@ -15,7 +15,7 @@ use splay_reporters::instance_set::InstanceSet;
 
 use crate::testbed::client::{Client, path_segment};
 use crate::testbed::follow::connection_lost;
-use crate::testbed::missing_results::{Missing, STATUS_MISSING_RESULTS, is_whole};
+use crate::testbed::missing_results::{STATUS_MISSING_RESULTS, is_whole};
 use crate::testbed::table::Table;
 use crate::testbed::times::local_time;
 use crate::testbed::{ControllerArgs, STATUSES, fetch_job, fetch_results};
@@ -26,7 +26,7 @@ use crate::testbed::{ControllerArgs, STATUSES, fetch_job, fetch_results};
     "Examples:\n  splay results j3f0c9a1b2d4\n  splay results j3f0c9a1b2d4 -o out\n  \
      splay results j3f0c9a1b2d4 -o out --instance 1-5\n\n\
      Files are saved as DIR/INSTANCE/PATH. Each is written completely or not at all.\n\n\
-     {STATUSES}\n  16   some files are missing (they are listed, and the rest are downloaded)"
+     {STATUSES}\n  16   some files are missing (they are listed, and the rest are downloaded), or all were removed"
 ))]
 pub struct ResultsArgs {
     /// Job ID.
@@ -46,10 +46,6 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
     let client = args.target.client()?;
     let job = fetch_job(&client, &args.id)?;
     let (mut files, mut missing) = fetch_results(&client, &job)?;
-    // The history of an older controller keeps its notes.
-    if job.removed_at.is_some() {
-        missing = Missing::default();
-    }
     let wanted = |position| args.instance.as_ref().is_none_or(|set| set.contains(position));
     missing.lines.retain(|(position, _)| wanted(*position));
     // With churn, an instance may have moved away from such a splayd.
@@ -84,7 +80,8 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
             "instance {position} was lost: its files contain only what had reached the disk"
         ));
     }
-    if missing.is_empty() {
+    // A list of removed results says so itself, and is complete.
+    if missing.is_empty() || missing.is_removed && args.output.is_none() && !args.target.json {
         return Ok(ExitCode::SUCCESS);
     }
     missing.lines.iter().for_each(|(_, line)| print_status(line));

@@ -16,7 +16,6 @@ use splay_engines::job::request::collect_options;
 use splay_engines::job::task::JobTask;
 use splay_engines::sim::release::{has_earlier_links, ignores_cores};
 use splay_model::access::ACCESS_VARIABLE;
-use splay_model::processor::Cores;
 use splay_model::quantity::positive_duration;
 use splay_protocol::api::{Health, Submit, Submitted};
 use splay_runtime::program::Program;
@@ -152,7 +151,7 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     let files = job_files::collect(&task.app, source, &task.files)?;
     let client = target.client()?;
     client.check_upload(files.files.len(), files.bytes)?;
-    if request.submission.environment.contains_key(ACCESS_VARIABLE)
+    if request.submission.environment.variables.contains_key(ACCESS_VARIABLE)
         && !client.get::<Health>("/health")?.emulates_access
     {
         return Err(Failure::Usage(
@@ -166,7 +165,7 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
             "--queue and --queueing need a controller running release 0.6.0 or later".into(),
         ));
     }
-    if Cores::are_set(&request.submission.environment)
+    if request.submission.environment.cores.are_set()
         && ignores_cores(&client.get::<Health>("/health")?.version)
     {
         return Err(Failure::Usage("cores need a controller running release 0.7.0 or later".into()));
@@ -178,7 +177,7 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
         return stay(
             client,
             &submitted,
-            &StayArgs { ends_at_limit: task.flags.ends_at_limit, ..args.stay },
+            &StayArgs { ends_at_limit: task.flags.ends_at_limit(), ..args.stay },
             target.json,
         );
     };

@@ -16,7 +16,7 @@ use super::sse;
 
 fn overlap_warning(job: &Job) -> OverlapWarning {
     let instances = job.summary.instances;
-    OverlapWarning::new(Groups::of_environment(&job.submission.environment, instances), instances)
+    OverlapWarning::new(Groups::of_environment(&job.submission.environment.variables, instances), instances)
 }
 
 /// Warns about layers that overlap, without judging any check. An older controller has no reports to look at.

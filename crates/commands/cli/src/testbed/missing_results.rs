@@ -15,6 +15,8 @@ pub struct Missing {
     pub uncertain: bool,
     /// Splayds that may have had further files.
     pub interrupted_splayds: Vec<String>,
+    /// The controller has removed all files, and no longer knows their names.
+    pub is_removed: bool,
 }
 
 pub fn is_whole(file: &ResultFile) -> bool {
@@ -55,11 +57,17 @@ impl Missing {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.count() == 0 && self.interrupted_splayds.is_empty()
+        self.count() == 0 && self.interrupted_splayds.is_empty() && !self.is_removed
     }
 
-    /// Says which splayds may have had further files.
+    /// Says why there may have been further files.
     pub fn interruption(&self) -> Option<String> {
+        if self.is_removed {
+            return Some(
+                "the job's results have been removed, by the controller's retention or by `splay delete`"
+                    .to_owned(),
+            );
+        }
         let names = self.interrupted_splayds.join(", ");
         (!names.is_empty()).then(|| {
             format!("{names} failed or fell silent during the job, or reported too late: log lines and result files from there may be missing")
@@ -107,7 +115,7 @@ mod tests {
         let lines = vec![(2, "instance 2: `a` is missing: 4 B of 9 B have arrived".to_owned())];
         assert_eq!(
             Missing::find(&listed, None, &[note.clone(), note]),
-            Missing { lines, unnamed: 9, uncertain: true, interrupted_splayds: Vec::new() }
+            Missing { lines, unnamed: 9, uncertain: true, ..Missing::default() }
         );
     }
 }

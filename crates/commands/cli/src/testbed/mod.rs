@@ -153,8 +153,12 @@ pub fn fetch_job(client: &Client, id: &str) -> Result<Job, Failure> {
 pub fn fetch_results(client: &Client, job: &Job) -> Result<(Vec<ResultFile>, Missing), Failure> {
     let id = &job.summary.id;
     let files: Vec<ResultFile> = client.get(&format!("/jobs/{}/results", path_segment(id)))?;
-    let [before, after] = [job, &fetch_job(client, id)?]
-        .map(|job| Missing::find(&files, job.missing_results.as_ref(), &job.history));
+    let later = fetch_job(client, id)?;
+    if later.removed_at.is_some() {
+        return Ok((Vec::new(), Missing { is_removed: true, ..Missing::default() }));
+    }
+    let [before, after] =
+        [job, &later].map(|job| Missing::find(&files, job.missing_results.as_ref(), &job.history));
     Ok((files, before.or_worse(after)))
 }
 

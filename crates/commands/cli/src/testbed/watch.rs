@@ -13,6 +13,7 @@ use splay_common::interrupt;
 use splay_model::quantity::counted;
 use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill};
 use splay_report::checks::{CheckState, Checks};
+use splay_reporters::conditions::mixed_releases;
 
 use super::client::{Client, path_segment, retry};
 use super::delivery::Delivery;
@@ -232,6 +233,9 @@ impl JobWatch {
         }
         // A job with churn is meant to outlive its machines.
         let has_moved = job.churn.as_ref().is_some_and(|churn| churn.moved > 0);
+        if let Some(departure) = mixed_releases(&job) {
+            print_status(&departure.labelled());
+        }
         let disturbances = conditions.disturbances();
         for text in conditions.warnings().iter().chain(&disturbances) {
             print_status(&format!("warning: {text}"));

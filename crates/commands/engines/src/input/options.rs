@@ -110,7 +110,7 @@ macro_rules! written_as {
 pub(crate) use written_as;
 
 written_as! {
-    bool, u16, u32, u64, String, Group, Seeding => ToString::to_string;
+    bool, u16, u32, u64, f64, String, Group, Seeding => ToString::to_string;
     PathBuf => |path| path.display().to_string();
     Duration => |time| duration_text(*time);
     ListType => |kind| kind.name().to_owned();

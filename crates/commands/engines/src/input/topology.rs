@@ -1,6 +1,6 @@
 //! `--topology` for all engines: reads or generates it, and places the nodes of a job.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Mutex;
 
@@ -8,12 +8,11 @@ use splay_common::failure::Failure;
 use splay_import::latency::LatencyOptions;
 use splay_import::text::decode;
 use splay_model::access::ACCESS_VARIABLE;
+use splay_model::environment::Environment;
 use splay_model::groups::{Group, Groups};
 use splay_model::quantity::check_delay_unit;
 use splay_model::seed::Seed;
-use splay_model::topology::{
-    Generator, Pins, SITE_NAMES_VARIABLE, SITES_VARIABLE, Shape, SiteNames, Sites, Topology,
-};
+use splay_model::topology::{Generator, Pins, Shape, SiteNames, Sites, Topology};
 use splay_reporters::warnings::{remark, warn};
 
 /// A job's whole environment has at most 64 KiB.
@@ -73,18 +72,17 @@ impl PlacedTopology {
     }
 
     /// Returns the text for a testbed, and adds to a job's environment what splayds need to place the nodes.
-    pub fn submit(&self, environment: &mut BTreeMap<String, String>) -> String {
+    pub fn submit(&self, environment: &mut Environment) -> String {
         if !self.pins.is_empty() || self.sites.len() > self.loaded.topology.sites() {
-            environment.insert(SITES_VARIABLE.to_owned(), self.pins.to_string());
+            environment.pins = Some(self.pins.clone());
         }
-        let names = self.names.to_string();
-        if names.len() > MAX_NAMES_BYTES {
+        if self.names.to_string().len() > MAX_NAMES_BYTES {
             warn("the names of the sites are too long for a testbed, so the program only sees their numbers");
         } else {
-            environment.insert(SITE_NAMES_VARIABLE.to_owned(), names);
+            environment.site_names = Some(self.names.clone());
         }
         if self.loaded.topology.needs_modelnet_extensions() {
-            environment.entry(ACCESS_VARIABLE.to_owned()).or_default();
+            environment.variables.entry(ACCESS_VARIABLE.to_owned()).or_default();
         }
         self.loaded.topology.to_text()
     }

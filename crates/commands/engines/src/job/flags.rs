@@ -1,153 +1,93 @@
-//! The flags of `splay submit` that set the keys of a submission. Both directions, from flags to keys and back, follow from the
-//! table of [`KEYS`].
+//! The flags of `splay submit` that describe a job, and the words that repeat them.
 
-use std::collections::BTreeMap;
+use std::sync::LazyLock;
+use std::time::Duration;
 
-use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+use clap::{Arg, Args, Command, FromArgMatches};
 use serde::{Deserialize, Serialize};
-use splay_common::failure::Failure;
+use splay_model::quantity::positive_duration;
 use splay_model::seed::{Seed, Seeding};
-use splay_protocol::submission::{Draft, KEYS, Key, Value};
 
-/// The keys that `-h` shows; `--help` shows all.
-const IN_SHORT_HELP: [&str; 11] = [
-    "instances",
-    "name",
-    "environment",
-    "seed",
-    "churn",
-    "topology",
-    "max_time",
-    "private",
-    "exclusive",
-    "labels",
-    "max_memory_bytes",
-];
+use super::options::JobOptions;
+use crate::input::options::{Options, Setting, options};
 
-/// The released spellings of flags that now have the same names as in `splay run`, by key.
-const ALIASES: [(&str, &str); 2] = [("max_memory_bytes", "max-memory"), ("grace_time", "grace-time")];
-
-/// The released spelling of `--for`. It's no mere alias, because `--wait` exits with status 10 when this limit is reached.
-const KILL_AFTER: &str = "max-time";
-
-const OWN_TESTBED: &str = "own-testbed";
-
-/// The keys of a submission that were given as options.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct SubmissionFlags {
-    /// The name of each key, with one text for each occurrence of its flag.
-    keys: BTreeMap<String, Vec<String>>,
-    /// `--for` was given, so reaching the time limit is a normal end.
-    pub ends_at_limit: bool,
-    /// A sweep has started the testbed with `--on`, so the job gets the defaults of `splay run --on`.
-    pub has_own_testbed: bool,
-}
-
-impl FromArgMatches for SubmissionFlags {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let mut flags = SubmissionFlags::default();
-        flags.update_from_arg_matches(matches)?;
-        Ok(flags)
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        self.ends_at_limit = matches.contains_id("max_time");
-        self.has_own_testbed = matches.get_flag(OWN_TESTBED);
-        if let Some(time) = matches.get_one::<String>(KILL_AFTER) {
-            self.keys.insert("max_time".to_owned(), vec![time.clone()]);
-        }
-        for key in KEYS {
-            let texts = if key.value.is_empty() {
-                matches.get_flag(key.name).then(|| vec!["true".to_owned()])
-            } else {
-                matches.get_many::<String>(key.name).map(|given| given.cloned().collect())
-            };
-            self.keys.extend(texts.map(|texts| (key.name.to_owned(), texts)));
-        }
-        Ok(())
+options! {
+    #[derive(Debug, Clone, Default, Args, Serialize, Deserialize)]
+    #[serde(try_from = "Vec<String>", into = "Vec<String>")]
+    pub struct SubmissionFlags {
+        #[command(flatten)]
+        pub options: JobOptions,
+        /// The released spelling of `--for`. It's no mere alias, because `--wait` exits with status 10 when this limit is reached.
+        #[arg(long = "max-time", value_name = "TIME", value_parser = positive_duration)]
+        #[arg(conflicts_with = "max_time", hide = true)]
+        pub kill_after: Option<Duration>,
+        /// A sweep has started the testbed with `--on`, so the job gets the defaults of `splay run --on`.
+        #[arg(long = "own-testbed", hide = true)]
+        pub has_own_testbed: bool,
     }
 }
 
-impl Args for SubmissionFlags {
-    fn augment_args(command: Command) -> Command {
-        let command = command
-            .arg(
-                Arg::new(KILL_AFTER)
-                    .long(KILL_AFTER)
-                    .value_name("TIME")
-                    .conflicts_with("max_time")
-                    .hide(true),
-            )
-            .arg(Arg::new(OWN_TESTBED).long(OWN_TESTBED).action(ArgAction::SetTrue).hide(true));
-        KEYS.iter().fold(command, |command, key| {
-            let mut arg = Arg::new(key.name).long(key.flag).help(key.help);
-            arg = arg.help_heading(key.group).hide_short_help(!IN_SHORT_HELP.contains(&key.name));
-            arg = arg.aliases(ALIASES.iter().filter(|(name, _)| *name == key.name).map(|(_, alias)| alias));
-            if key.name == "instances" {
-                arg = arg.short('n');
-            }
-            if key.name == "latency" {
-                arg = arg.conflicts_with("topology");
-            }
-            if key.name == "public" {
-                arg = arg.conflicts_with("private");
-            }
-            arg = match key.value {
-                "" => arg.action(ArgAction::SetTrue),
-                value if key.list => arg.value_name(value).action(ArgAction::Append),
-                value => arg.value_name(value).action(ArgAction::Set).allow_hyphen_values(true),
-            };
-            command.arg(arg)
-        })
-    }
+static COMMAND: LazyLock<Command> = LazyLock::new(|| {
+    let mut command = SubmissionFlags::augment_args(Command::new("submit").no_binary_name(true));
+    command.build();
+    command
+});
 
-    fn augment_args_for_update(command: Command) -> Command {
-        Self::augment_args(command)
-    }
+/// The flag of the field with this name.
+pub fn flag(id: &str) -> &'static Arg {
+    COMMAND.get_arguments().find(|flag| flag.get_id() == id).expect("every field has a flag")
+}
+
+/// The words that give an option these values. A switch has one value if it's on.
+pub(super) fn flag_words(id: &str, texts: &[String]) -> Vec<String> {
+    let flag = flag(id);
+    let long = flag.get_long().expect("every flag has a long name");
+    let takes_values = flag.get_action().takes_values();
+    texts
+        .iter()
+        .map(|text| if takes_values { format!("--{long}={text}") } else { format!("--{long}") })
+        .collect()
+}
+
+/// The options that differ from those of a command line without flags.
+fn given<T: Options + Default>(options: &T) -> Vec<Setting> {
+    let defaults = T::default().settings();
+    options.settings().into_iter().filter(|setting| !defaults.contains(setting)).collect()
 }
 
 impl SubmissionFlags {
-    pub fn has(&self, key: &str) -> bool {
-        self.keys.contains_key(key)
+    /// `--for` was given, so reaching the time limit is a normal end.
+    pub fn ends_at_limit(&self) -> bool {
+        self.options.max_time.is_some()
     }
 
     pub fn set_seed(&mut self, seed: Seed) {
-        self.keys.insert("seed".to_owned(), vec![seed.to_string()]);
+        self.options.seed = Some(seed.number);
         // Controllers up to release 0.3.0 refuse a job that names its seeding.
         if seed.seeding != Seeding::default() {
-            self.keys.insert("seeding".to_owned(), vec![seed.seeding.to_string()]);
+            self.options.seeding = Some(seed.seeding);
         }
     }
 
-    fn given(&self) -> impl Iterator<Item = (&'static Key, &[String])> {
-        KEYS.iter().filter_map(|key| Some((key, &self.keys.get(key.name)?[..])))
-    }
-
-    pub(super) fn read(&self, draft: &mut Draft) -> Result<(), Failure> {
-        for (key, texts) in self.given() {
-            let value = if key.list { Value::List(texts.to_vec()) } else { Value::Text(texts.concat()) };
-            draft.set(key.name, &value).map_err(|error| {
-                let (name, flag) = (format!("`{}`", key.name), format!("--{}", key.flag));
-                Failure::Usage(error.to_string().replacen(&name, &flag, 1))
-            })?;
+    /// Overrides the options from the job's files.
+    pub(super) fn apply(&self, options: &mut JobOptions) {
+        for (id, _) in given(&self.options) {
+            options.take(id, &self.options);
         }
-        Ok(())
+        options.max_time = self.kill_after.or(options.max_time);
     }
+}
 
-    /// The flags that give these keys.
-    pub(super) fn command_line(&self) -> Vec<String> {
-        let mut words = Vec::new();
-        for (key, texts) in self.given() {
-            let flag = if key.name == "max_time" && !self.ends_at_limit { KILL_AFTER } else { key.flag };
-            for text in texts {
-                words.push(if key.value.is_empty() {
-                    format!("--{flag}")
-                } else {
-                    format!("--{flag}={text}")
-                });
-            }
-        }
-        words.extend(self.has_own_testbed.then(|| format!("--{OWN_TESTBED}")));
-        words
+impl From<SubmissionFlags> for Vec<String> {
+    fn from(flags: SubmissionFlags) -> Vec<String> {
+        given(&flags).iter().flat_map(|(id, texts)| flag_words(id, texts)).collect()
+    }
+}
+
+impl TryFrom<Vec<String>> for SubmissionFlags {
+    type Error = clap::Error;
+
+    fn try_from(words: Vec<String>) -> Result<SubmissionFlags, clap::Error> {
+        SubmissionFlags::from_arg_matches(&COMMAND.clone().try_get_matches_from(words)?)
     }
 }

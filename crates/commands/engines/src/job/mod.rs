@@ -2,6 +2,8 @@
 //! results. The `splay` command itself talks to the controller.
 
 pub mod flags;
+pub mod option_files;
+pub mod options;
 pub mod request;
 pub mod spec;
 pub mod task;

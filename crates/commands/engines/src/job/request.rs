@@ -7,16 +7,15 @@ use std::time::Duration;
 use splay_common::failure::Failure;
 use splay_model::churn::ExpandOptions;
 use splay_model::groups::Group;
-use splay_model::processor::Cores;
-use splay_model::queues::Queues;
 use splay_model::script::{Script, is_script_text};
 use splay_model::seed::Seed;
-use splay_model::topology::{Generator, SITES_VARIABLE};
-use splay_protocol::submission::{Draft, FileError, Note, Value, read_header, read_toml};
+use splay_model::topology::Generator;
 use splay_protocol::submission::{PlaceOrder, Submission};
 use splay_reporters::job_checks::{check_time, set_check_time};
 use splay_reporters::warnings;
 
+use super::option_files::OptionFile;
+use super::options::JobOptions;
 use super::spec::{Submitter, Testbed, TestbedSpec, job_defaults};
 use super::task::JobTask;
 use crate::input::churn::{ExpandedChurn, Origin, interpret, read, read_toml_file, warn};
@@ -40,46 +39,25 @@ pub struct JobRequest {
 /// Reads all sources. `source` is the program's text. The arguments from behind `--` replace those of other sources.
 pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Failure> {
     let JobTask { app, config, flags, arguments, .. } = task;
-    let mut draft = Draft::at(jiff::Zoned::now());
-    if flags.has_own_testbed {
-        draft = draft.with_defaults(job_defaults());
-    }
-    let wrong = |path: &Path, error: FileError| Failure::Options {
-        path: path.to_owned(),
-        line: error.line,
-        message: error.message,
-    };
-    let notes = read_header(source, &mut draft).map_err(|error| wrong(app, error))?;
-    print_notes(app, &notes);
-    let mut file = path_in(app, draft.churn_file.take());
-    let mut topology = topology_in(app, draft.topology_file.take());
-    let mut faults = script_in(app, draft.faults.take());
+    let mut submission = if flags.has_own_testbed { job_defaults() } else { Submission::default() };
+    let mut options = JobOptions { etcd: submission.etcd, ..JobOptions::default() };
+    OptionFile { path: app, options: &mut options }.read_header(source)?;
     if let Some(path) = config {
-        let text = read_toml_file(path)?;
-        let notes = read_toml(&text, &mut draft).map_err(|error| wrong(path, error))?;
-        print_notes(path, &notes);
-        file = match draft.churn_file.take() {
-            Some(named) => path_in(path, Some(named)),
-            None if draft.has_churn() => None,
-            None => file,
-        };
-        faults = script_in(path, draft.faults.take()).or(faults);
-        topology = topology_in(path, draft.topology_file.take()).or(topology);
+        OptionFile { path, options: &mut options }.read_toml(&read_toml_file(path)?)?;
     }
-    flags.read(&mut draft)?;
-    if flags.has("churn") {
-        file = draft.churn_file.take().map(PathBuf::from);
-    }
-    topology = draft.topology_file.take().or(topology);
-    faults = draft.faults.take().map(PathBuf::from).or(faults);
-    if let Some(file) = &file {
-        draft.set_churn(read(file)?);
-    }
+    flags.apply(&mut options);
     if !arguments.is_empty() {
-        draft.set("arguments", &Value::List(arguments.to_vec())).expect("any list will do");
+        options.arguments.clone_from(arguments);
     }
-    let (native, declared) = (draft.native.clone(), draft.groups.clone());
-    let mut submission = draft.finish().map_err(|error| Failure::Usage(error.to_string()))?;
+    options.apply(&mut submission).map_err(Failure::Usage)?;
+    let JobOptions { native, groups: declared, churn, faults, mut topology, latency, .. } = options;
+    let faults = faults.map(PathBuf::from);
+    let file = churn.as_ref().filter(|churn| !is_script_text(churn)).map(PathBuf::from);
+    submission.churn = file.as_deref().map(read).transpose()?.or(churn);
+    submission.topology = topology.take_if(|text| text.contains('\n'));
+    if let Some(latency) = latency {
+        topology = Some(Generator::of_latency(&latency).map_err(Failure::Usage)?);
+    }
     if submission.name.is_empty() {
         submission.name =
             app.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
@@ -94,13 +72,14 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
     let (mut expanded, mut initial) = (None, None);
     if let Some(text) = submission.churn.take() {
         let file = file.as_deref().unwrap_or(Path::new("churn"));
-        initial = initial_instances(Some(file), submission.instances).filter(|_| flags.has("instances"));
+        initial =
+            initial_instances(Some(file), submission.instances).filter(|_| flags.options.instances.is_some());
         let (text, churn) = complete_churn(file, text, initial, &declared, &sites, seed)?;
         (submission.churn, expanded) = (Some(text), Some(churn));
     }
     let (nodes, groups) = divide(&declared, submission.instances, expanded.as_ref(), u32::MAX)?;
     check_pins(&groups, topology.as_deref(), is_shuffled)?;
-    submission.environment.extend(groups.environment());
+    submission.environment.add_groups(&groups);
     if expanded.is_none() {
         submission.instances = nodes;
     }
@@ -108,7 +87,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         check_generator_units(topology)?;
         let placed = PlacedTopology::new(topology, nodes, &groups, seed, is_shuffled)?;
         submission.topology = Some(placed.submit(&mut submission.environment));
-        if groups.pinned().next().is_some() && submission.environment.contains_key(SITES_VARIABLE) {
+        if groups.pinned().next().is_some() && submission.environment.pins.is_some() {
             // Controllers up to release 0.3.0 would ignore the pins. They refuse this field.
             submission.seeding = Some(seed.seeding);
         }
@@ -130,7 +109,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         app: app.clone(),
         size: initial.unwrap_or(1),
         groups: declared,
-        cores: Cores::of_environment(&submission.environment).map_err(Failure::Usage)?.of_all,
+        cores: submission.environment.cores.of_all,
         churn: file,
         churn_seed: expanded.as_ref().and_then(ExpandedChurn::seed),
         faults,
@@ -151,7 +130,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         topology,
         topology_of_latency: None,
         topology_places: submission.topology_places,
-        queues: Queues::of_environment(&submission.environment).map_err(Failure::Usage)?.into(),
+        queues: submission.environment.queues.into(),
     };
     let submitter = Submitter::Submit(Box::new(task.clone()));
     let mut spec = TestbedSpec::new(common, Testbed { machines: String::new(), real, submitter });
@@ -196,46 +175,17 @@ fn complete_churn(
     Ok((text, expanded))
 }
 
-/// A topology that a file names: the description of a generated one, or a path.
-fn topology_in(named_in: &Path, name: Option<String>) -> Option<String> {
-    let name = name?;
-    if Generator::is_named(&name) {
-        return Some(name);
-    }
-    path_in(named_in, Some(name)).map(|path| path.to_string_lossy().into_owned())
-}
-
-/// A script that a file names: its rules, or a path.
-fn script_in(named_in: &Path, value: Option<String>) -> Option<PathBuf> {
-    if value.as_deref().is_some_and(is_script_text) {
-        value.map(PathBuf::from)
-    } else {
-        path_in(named_in, value)
-    }
-}
-
-/// A relative path in a file starts at the folder of that file.
-fn path_in(named_in: &Path, name: Option<String>) -> Option<PathBuf> {
-    let folder = named_in.parent().unwrap_or(Path::new(""));
-    name.map(|name| folder.join(name))
-}
-
-fn print_notes(path: &Path, notes: &[(usize, Note)]) {
-    for (line, note) in notes {
-        warnings::note(&format!("{}:{line}: {note}", path.display()));
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use clap::{Args, Command, FromArgMatches};
-
     use super::*;
     use crate::job::flags::SubmissionFlags;
 
+    fn parse(words: &[&str]) -> Result<SubmissionFlags, clap::Error> {
+        Vec::from_iter(words.iter().map(|word| word.to_string())).try_into()
+    }
+
     fn task(app: impl Into<PathBuf>, words: &[&str]) -> JobTask {
-        let command = SubmissionFlags::augment_args(Command::new("x").no_binary_name(true));
-        let flags = SubmissionFlags::from_arg_matches(&command.get_matches_from(words)).unwrap();
+        let flags = parse(words).unwrap();
         JobTask { app: app.into(), flags, ..JobTask::default() }
     }
 
@@ -285,7 +235,7 @@ mod tests {
         );
         assert_eq!((submission.name.as_str(), submission.filters.labels), ("ring", vec!["gpu".to_owned()]));
         assert_eq!(
-            (submission.environment["A"].as_str(), submission.environment["B"].as_str()),
+            (submission.environment.variables["A"].as_str(), submission.environment.variables["B"].as_str()),
             ("1,2", "3")
         );
         assert_eq!(
@@ -293,6 +243,54 @@ mod tests {
             (vec!["-v".to_owned()], Some("0 10\n5\n".to_owned()))
         );
         assert_eq!(submission.filters.near.unwrap().longitude, -7.0);
+    }
+
+    #[test]
+    fn a_later_source_can_turn_a_switch_off_and_empty_a_list() {
+        let folder = tempfile::tempdir().unwrap();
+        let config = folder.path().join("job.toml");
+        let text =
+            "strict = false\netcd = false\nprivate = false\nlabels = []\nlatency = '5ms'\nenv = { B = 2 }";
+        std::fs::write(&config, text).unwrap();
+        let source = b"BEGIN SPLAY RESOURCES RESERVATION\nstrict yes\nprivate yes\nlabels a\ntopology absent.csv\nenv A=1\n\
+                       END SPLAY RESOURCES RESERVATION";
+        let task = JobTask { config: Some(config), ..task("a.lua", &["--own-testbed"]) };
+        let job = collect_options(&task, source).unwrap().submission;
+        assert_eq!((job.strict, job.etcd, job.private), (false, false, Some(false)));
+        assert!(job.filters.labels.is_empty() && job.topology.is_some());
+        assert_eq!(Vec::from_iter(job.environment.variables.keys()), ["A", "B"]);
+    }
+
+    #[test]
+    fn every_option_changes_the_job_and_survives_the_way_to_a_child_process() {
+        let folder = tempfile::tempdir().unwrap();
+        let script = folder.path().join("script");
+        std::fs::write(&script, "at 1s loss 10%\n").unwrap();
+        let job = |flags: SubmissionFlags| {
+            let request = collect_options(&JobTask { flags, ..task("a.lua", &[]) }, b"");
+            request.map(|request| (request.submission, request.native)).map_err(|error| error.to_string())
+        };
+        let plain = job(parse(&["--seed=1"]).unwrap());
+        for key in crate::job::option_files::keys().into_iter().filter(|key| *key != "seed") {
+            let values = ["7", "0.5", "random", "shuffled", "fifo", "ch", "a=1", "1"];
+            let values = match key {
+                "churn" => &["at 0s join 3"],
+                "faults" => &[script.to_str().unwrap()],
+                "topology" => &["star:latency=7ms"],
+                "latency" => &["7ms"],
+                "scheduled_at" => &["2126-03-01T18:30:00Z"],
+                _ => &values[..],
+            };
+            let parsed = values.iter().find_map(|value| {
+                let mut words = crate::job::flags::flag_words(key, &[value.to_string()]);
+                words.push("--seed=1".to_owned());
+                SubmissionFlags::try_from(words).ok()
+            });
+            let flags = parsed.expect(key);
+            assert_ne!(job(flags.clone()), plain, "{key}");
+            let sent = serde_json::from_value(serde_json::json!(flags)).unwrap();
+            assert_eq!(job(sent), job(flags), "{key}");
+        }
     }
 
     #[test]
@@ -353,16 +351,20 @@ mod tests {
             let error = collect_options(&task("a.lua", words), source.as_bytes()).unwrap_err();
             (error.status(), error.to_string())
         };
-        assert_eq!(wrong("", &["-n", "0"]), (2, "--instances: must be at least 1".to_owned()));
-        assert_eq!(
-            wrong("", &["--max-memory", "x"]).1,
-            "--memory: `x` is not a size such as 1000000, 512k, 64MB or 1GiB"
-        );
-        assert_eq!(wrong("", &["--at", "never"]).0, 2);
-        assert!(wrong("", &["--host", "192.0.2.0/24"]).1.contains("is no mask such as 192.0.2.*"));
-        assert_eq!(wrong("", &["--country", "eu"]).1, "--country: `eu` is no country: write europe");
-        assert!(wrong("", &["--country", "Switzerland"]).1.contains("neither a country code such as ch"));
-        assert_eq!(wrong("", &["--at", "2020-01-01"]), (2, "--at: `2020-01-01` is in the past".to_owned()));
+        for (flag, value, problem) in [
+            ("--instances", "0", "must be at least 1"),
+            ("--memory", "x", "`x` is not a size such as 1000000, 512k, 64MB or 1GiB"),
+            ("--at", "never", "`never`"),
+            ("--at", "2020-01-01", "`2020-01-01` is in the past"),
+            ("--host", "192.0.2.0/24", "is no mask such as 192.0.2.*"),
+            ("--country", "eu", "`eu` is no country: write europe"),
+            ("--country", "Switzerland", "neither a country code such as ch"),
+            ("--topology-places", "any", "neither ordered nor shuffled"),
+        ] {
+            let error = parse(&[flag, value]).unwrap_err();
+            let text = error.to_string();
+            assert!(error.exit_code() == 2 && text.contains(flag) && text.contains(problem), "{text}");
+        }
         let header =
             "-- BEGIN SPLAY RESOURCES RESERVATION\n-- instnaces 3\n-- END SPLAY RESOURCES RESERVATION";
         assert_eq!(
@@ -371,6 +373,5 @@ mod tests {
         );
         assert_eq!(wrong("", &["--churn", "no.trace"]).0, 3);
         assert_eq!(wrong("", &["--topology", "no.xml"]).0, 3);
-        assert_eq!(wrong("", &["--topology-places", "any"]).0, 2);
     }
 }

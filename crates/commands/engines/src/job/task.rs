@@ -40,7 +40,7 @@ impl JobTask {
     pub(super) fn command_line(&self) -> Vec<String> {
         let JobTask { app, flags, config, files, check_time, controller, runs, arguments } = self;
         let mut words = vec!["splay".to_owned(), "submit".to_owned(), argument_of(app)];
-        words.extend(flags.command_line());
+        words.extend(Vec::from(flags.clone()));
         words.extend(config.iter().map(|path| format!("--config={}", path.display())));
         words.extend(files.iter().map(|path| format!("--file={}", path.display())));
         words.extend(check_time.map(|time| format!("--check-time={}", duration_text(time))));

@@ -81,7 +81,7 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
     let mut dispatcher = Dispatcher::new(run_plan(&spec, &program), sink);
     let lists =
         NodeLists::new(folder.id.clone(), nodes, spec.common.list_type, spec.common.list_size, spec.seed())?
-            .with_name("", spec.environment())
+            .with_name("", &spec.environment())
             .with_sites(folder.sites.clone())
             .with_etcd(&job_store::open()?)
             .with_start(clock::now());

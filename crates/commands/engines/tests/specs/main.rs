@@ -281,7 +281,7 @@ fn a_job_is_repeated_with_its_own_kind_of_time_limit_and_the_seed_that_it_drew()
         let (repeated_flags, outputs) = repeat[3..].split_at(repeat.len() - 5);
         assert_eq!(outputs, ["--wait", "--runs=runs"]);
         let again = JobTask { flags: parse(repeated_flags).unwrap(), ..task.clone() };
-        assert_eq!(again.flags.ends_at_limit, task.flags.ends_at_limit, "{repeat:?}");
+        assert_eq!(again.flags.ends_at_limit(), task.flags.ends_at_limit(), "{repeat:?}");
         assert_eq!(collect_options(&again, b"").unwrap().submission, first.submission, "{repeat:?}");
     }
 }

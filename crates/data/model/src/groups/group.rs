@@ -19,7 +19,7 @@ pub(super) enum Size {
 pub struct Group {
     pub(super) name: String,
     pub(super) size: Size,
-    pub(super) cores: Option<u32>,
+    pub(crate) cores: Option<u32>,
     pub(super) access: Access,
     /// Each with its weight, if it has one. Only the topology can tell, because a site's name may contain `*`.
     pub(super) sites: Vec<String>,

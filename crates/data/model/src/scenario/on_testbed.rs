@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Due, FaultEvent, FaultPlan, Order, Scenario, ScenarioConfig};
-use crate::access::{LINK_FAULTS_VARIABLE, OWN_LINKS_VARIABLE};
 use crate::churn::ChurnSchedule;
+use crate::environment::Environment;
 use crate::faults::Fault;
 use crate::groups::Groups;
 use crate::script::{FaultRule, Script, SourceError};
@@ -55,25 +55,16 @@ impl TestbedFaults {
         }
     }
 
-    /// The variables that tell the controller and the splayds what these faults need.
-    pub fn variables(&self) -> Vec<&'static str> {
-        let of_fault = |mut fault: &Fault<_>| {
-            if let Fault::OfKind(inner, _) = fault {
-                fault = inner;
-            }
-            match fault {
-                Fault::Access(..) => &[LINK_FAULTS_VARIABLE, OWN_LINKS_VARIABLE][..],
-                Fault::BurstyLoss(..) => &[LINK_FAULTS_VARIABLE],
-                _ => &[],
-            }
-        };
-        self.0
-            .faults
-            .iter()
-            .map(|rule| of_fault(&rule.fault))
-            .max_by_key(|names| names.len())
-            .unwrap_or_default()
-            .to_vec()
+    /// Tells the controller and the splayds what these faults need.
+    pub fn add_needs(&self, environment: &mut Environment) {
+        for rule in &self.0.faults {
+            let fault = match &rule.fault {
+                Fault::OfKind(inner, _) => &**inner,
+                other => other,
+            };
+            environment.has_link_faults |= matches!(fault, Fault::Access(..) | Fault::BurstyLoss(..));
+            environment.has_own_links |= matches!(fault, Fault::Access(..));
+        }
     }
 
     /// The last time at which a fault starts an instance again.

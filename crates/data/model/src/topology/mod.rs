@@ -22,11 +22,11 @@ use std::time::Duration;
 pub use crate::sites::Sites;
 pub use generate::{Generator, Link as LinkQuality, REGIONS, Shape, region_rtt_ms};
 pub use matrix::Matrix;
-pub use names::{SITE_NAMES_VARIABLE, SiteNames};
+pub use names::SiteNames;
 pub use paths::{NetworkPath, PathLink, PathTable};
 pub use routes::{Route, Routes};
 pub use sharing::{LinkLoad, shared};
-pub use sites::{Pins, SITES_VARIABLE, access_links};
+pub use sites::{Pins, access_links};
 
 /// An error in a topology.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -3,17 +3,13 @@
 //! Usually these are the topology's own sites. But the shape `regions` has a site for each node, whose name says nothing about
 //! where the node is, so there the region takes its place.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use super::{Generator, REGIONS, Role, Shape, Topology};
 use crate::sites::Sites;
 
-/// The variable of a job's environment with its [`SiteNames`]. A testbed gets the topology without them.
-pub const SITE_NAMES_VARIABLE: &str = "SPLAY_SITE_NAMES";
-
 /// What the sites of a topology are called, in a form that stays short for generated ones.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SiteNames {
     Regions,
     /// Each name is this prefix and the site's number.
@@ -36,9 +32,8 @@ impl SiteNames {
         }
     }
 
-    /// Without the variable, the sites have numbers.
-    pub fn of_environment(environment: &BTreeMap<String, String>) -> SiteNames {
-        let text = environment.get(SITE_NAMES_VARIABLE).map_or("", String::as_str);
+    /// Reads what `Display` has written.
+    pub fn parse(text: &str) -> SiteNames {
         let unescape = |name: &str| name.replace("%2C", ",").replace("%25", "%");
         match text.strip_prefix("names=") {
             Some(names) => SiteNames::Listed(names.split(',').map(unescape).collect()),
@@ -48,7 +43,6 @@ impl SiteNames {
     }
 }
 
-/// The value of [`SITE_NAMES_VARIABLE`].
 impl fmt::Display for SiteNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -111,10 +105,9 @@ mod tests {
             ("a.csv", matrix(&[]), ["1", "2", "3"]),
             ("b.csv", matrix(&["Paris, TX", "100%2C", "regions"]), ["Paris, TX", "100%2C", "regions"]),
         ] {
-            let environment =
-                [(SITE_NAMES_VARIABLE.to_owned(), SiteNames::of(&topology, source).to_string())].into();
+            let names = SiteNames::of(&topology, source).to_string();
             let sent = Topology::parse(&topology.to_text()).unwrap();
-            let sites = Sites::new(SiteNames::of_environment(&environment), &sent, &[0, 1, 2]);
+            let sites = Sites::new(SiteNames::parse(&names), &sent, &[0, 1, 2]);
             assert_eq!([1, 2, 3].map(|position| sites.of(position).unwrap()), expected);
         }
     }

@@ -2,18 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::str::FromStr;
 
 use super::Topology;
 use crate::access::Access;
 use crate::groups::Groups;
 use crate::seed::{Purpose, Seed};
 
-/// The variable of a job's environment with its [`Pins`]. A job also has it if its nodes share sites: splayds up to release
-/// 0.3.0 know neither pins nor the latency within a site, and get no such job.
-pub const SITES_VARIABLE: &str = "SPLAY_SITES";
-
 /// The sites of the groups that have their own, numbered from 0. Their text is `replicas=0+3,clients=2`.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Pins(BTreeMap<String, Vec<u32>>);
 
 impl Pins {
@@ -27,16 +24,12 @@ impl Pins {
         Ok(pins)
     }
 
-    /// Reads the pins of a job whose topology has this number of sites.
-    pub fn of_environment(environment: &BTreeMap<String, String>, sites: usize) -> Result<Pins, String> {
-        let site = |number: &str| number.parse().ok().filter(|site: &u32| (*site as usize) < sites);
-        let pin = |word: &str| {
-            let (name, numbers) = word.split_once('=')?;
-            Some((name.to_owned(), numbers.split('+').map(site).collect::<Option<_>>()?))
-        };
-        let text = environment.get(SITES_VARIABLE).map_or("", String::as_str);
-        let pins = text.split_terminator(',').map(pin).collect::<Option<_>>();
-        pins.map(Pins).ok_or_else(|| format!("{SITES_VARIABLE} names no sites of the topology: `{text}`"))
+    /// Fails unless a topology with this number of sites has all of these.
+    pub fn check(&self, sites: usize) -> Result<(), String> {
+        if self.0.values().flatten().any(|site| *site as usize >= sites) {
+            return Err(format!("the pins `{self}` name a site that the topology doesn't have"));
+        }
+        Ok(())
     }
 
     pub fn is_empty(&self) -> bool {
@@ -50,6 +43,19 @@ impl Pins {
             pinned.map_or(unpinned, |(own, index)| own[index as usize % own.len()])
         };
         (1..).zip(placement(nodes, sites, shuffled_by)).map(site).collect()
+    }
+}
+
+impl FromStr for Pins {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Pins, String> {
+        let pin = |word: &str| {
+            let (name, numbers) = word.split_once('=')?;
+            Some((name.to_owned(), numbers.split('+').map(|site| site.parse().ok()).collect::<Option<_>>()?))
+        };
+        let pins = text.split_terminator(',').map(pin).collect::<Option<_>>();
+        pins.map(Pins).ok_or_else(|| format!("`{text}` is not a list of pins such as replicas=0+3,clients=2"))
     }
 }
 

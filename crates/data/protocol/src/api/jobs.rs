@@ -156,6 +156,9 @@ pub struct Job {
     pub files: Vec<FileInfo>,
     /// Instances that have seats, by position.
     pub members: Vec<Instance>,
+    /// The releases of the splayds that have started its instances. Controllers up to release 0.7.0 didn't record them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub releases: Vec<String>,
     /// Messages by kind, summed over the instances that have ended.
     #[serde(default, skip_serializing_if = "CountsByKind::is_empty")]
     pub messages: CountsByKind,

@@ -1,13 +1,12 @@
 //! Messages from the controller to a splayd.
 
-use std::collections::BTreeMap;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use super::LinkLoads;
+use splay_model::environment::Environment;
 use splay_model::seed::Seeding;
 use splay_model::{Limits, ListType, Node};
 
@@ -170,8 +169,8 @@ pub struct JobOrder {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub arguments: Vec<String>,
     /// `job.env` in Lua.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub environment: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Environment::is_empty")]
+    pub environment: Environment,
     /// Limits of each instance.
     pub limits: Limits,
     /// Seed of the job, from which each instance's seed is derived ([`splay_model::seed::Seed::of_instance`]). It is

@@ -129,10 +129,10 @@ pub struct SplaydInfo {
     #[serde(default)]
     pub seeding: u8,
     /// 1: it emulates what [`splay_model::access::ACCESS_VARIABLE`] stands for. 2: it also follows
-    /// [`splay_model::access::OWN_LINKS_VARIABLE`] and the settings of queues.
+    /// [`splay_model::environment::Environment::has_own_links`] and the settings of queues.
     #[serde(default, skip_serializing_if = "super::orders::is_zero")]
     pub access: u8,
-    /// 1: it applies [`super::JobOrder::faults`]. 2: also those of [`splay_model::access::LINK_FAULTS_VARIABLE`].
+    /// 1: it applies [`super::JobOrder::faults`]. 2: also bursty loss and the rates of access links.
     #[serde(default, skip_serializing_if = "super::orders::is_zero")]
     pub faults: u8,
     /// 1: its instances have the [cores](splay_model::processor::Cores) that a job gives them.

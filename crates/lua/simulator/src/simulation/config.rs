@@ -1,11 +1,11 @@
 //! Configuration of a simulation: the program, its instances, their network and scenario.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use splay_model::ListType;
+use splay_model::environment::Environment;
 use splay_model::processor::CpuModel;
 use splay_model::scenario::ScenarioConfig;
 use splay_model::seed::Seed;
@@ -41,7 +41,7 @@ pub struct SimulationConfig {
     /// `arg[1]`, `arg[2]`, ...
     pub arguments: Vec<String>,
     /// `job.env`.
-    pub environment: BTreeMap<String, String>,
+    pub environment: Environment,
     /// Number of instances, with the twins of the scenario.
     pub instances: u32,
     /// Port of every instance (`job.me.port`). Each has an address of its own, see [`super::address`].
@@ -94,7 +94,7 @@ impl SimulationConfig {
         SimulationConfig {
             program,
             arguments: Vec::new(),
-            environment: BTreeMap::new(),
+            environment: Environment::default(),
             instances: 1,
             port: 20_000,
             list_type: ListType::Head,

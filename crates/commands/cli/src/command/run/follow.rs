@@ -22,7 +22,7 @@ use splay_protocol::job_reports::{JobReport, ReportKind};
 use splay_protocol::session::Ending;
 use splay_report::event::{Event, EventKind, StopCause};
 use splay_reporters::RunSink;
-use splay_reporters::conditions::Conditions;
+use splay_reporters::conditions::{Conditions, mixed_releases};
 use splay_reporters::job_checks::end_of;
 use splay_reporters::machines::MAX_CLOCK_ERROR;
 use splay_reporters::results::Results;
@@ -267,6 +267,9 @@ impl FollowedJob<'_> {
         {
             tell(&Departure::warning(Cause::Machine, format!("{text}, shortly before the violation")));
             outcome.mishaps.push(text);
+        }
+        if let Some(departure) = mixed_releases(job) {
+            tell(&departure);
         }
         for text in self.conditions.warnings() {
             tell(&Departure::warning(Cause::Machine, text));

@@ -76,7 +76,7 @@ fn refuse_local_options(task: &RunTask) -> Result<(), Failure> {
 fn submission(spec: &TestbedSpec, scenario: &Scenario) -> Result<Submission, Failure> {
     let mut environment = spec.environment();
     let real = &spec.engine.real;
-    real.queues.queues().add_to(&mut environment);
+    environment.queues = real.queues.queues();
     let topology = run::placed_topology(spec, real)?.map(|placed| placed.submit(&mut environment));
     let schedule = scenario.schedule();
     let events = schedule.as_ref().map(ChurnSchedule::events).unwrap_or_default();

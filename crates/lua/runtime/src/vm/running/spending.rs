@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use splay_model::groups::Groups;
-use splay_model::processor::Cores;
 use splay_scheduler::processor::{Cost, Done, Processor, SpendNumber};
 use splay_scheduler::threads::ThreadId;
 
@@ -82,15 +81,9 @@ impl Ctx {
     }
 
     fn cores(&self) -> usize {
-        let Some(job) = self.job.as_ref().filter(|job| Cores::are_set(job.environment())) else { return 1 };
+        let Some(job) = self.job.as_ref().filter(|job| job.cores().are_set()) else { return 1 };
         let groups = Groups::of_environment(job.environment(), job.total());
-        match Cores::of_environment(job.environment()) {
-            Ok(cores) => cores.of_member(groups.member(job.position).map(|(name, _)| name)) as usize,
-            Err(problem) => {
-                self.warn("cores", || format!("{problem}, so every node has one core"));
-                1
-            }
-        }
+        job.cores().of_member(groups.member(job.position).map(|(name, _)| name)) as usize
     }
 
     /// Brings the processor up to the present, and returns the time that more work takes at the present speed.

@@ -1,4 +1,4 @@
-//! The reservation header of a program: a comment with submission options. Pure.
+//! The reservation header of a program: a comment with submission options.
 //!
 //! ```lua
 //! --[[
@@ -9,53 +9,53 @@
 //! --]]
 //! ```
 
-use super::{Draft, FileError, Note, Value};
+use splay_common::failure::Failure;
+
+use super::{OptionFile, Value};
 
 /// Programs use both spellings.
 const NAMES: [&str; 2] = ["SPLAY RESSOURCES RESERVATION", "SPLAY RESOURCES RESERVATION"];
 
-/// Adds the options of the header to the draft; a file without a header adds none. Returns notes about
-/// accepted keys with their lines.
-pub fn read_header(source: &[u8], draft: &mut Draft) -> Result<Vec<(usize, Note)>, FileError> {
-    let mut notes = Vec::new();
-    let mut open = None;
-    for (index, bytes) in source.split(|&byte| byte == b'\n').enumerate() {
-        let line = index + 1;
-        let is = |what: &str| NAMES.iter().any(|name| contains(bytes, &format!("{what} {name}")));
-        let Some(begun) = open else {
-            if is("BEGIN") {
-                open = Some(line);
+impl OptionFile<'_> {
+    /// Reads the options in a program's header. It needn't have one.
+    pub fn read_header(&mut self, source: &[u8]) -> Result<(), Failure> {
+        let mut open = None;
+        for (index, bytes) in source.split(|&byte| byte == b'\n').enumerate() {
+            let line = index + 1;
+            let is = |what: &str| NAMES.iter().any(|name| contains(bytes, &format!("{what} {name}")));
+            let Some(begun) = open else {
+                if is("BEGIN") {
+                    open = Some(line);
+                }
+                continue;
+            };
+            if is("END") {
+                open = None;
+                continue;
             }
-            continue;
-        };
-        if is("END") {
-            open = None;
-            continue;
+            if is("BEGIN") {
+                let message = format!("the reservation header of line {begun} has no END line");
+                return Err(self.error(line, message));
+            }
+            let text = std::str::from_utf8(bytes)
+                .map_err(|_| self.error(line, "a line of the reservation header is not UTF-8"))?;
+            let text = text.trim().trim_start_matches('-').trim();
+            if text.is_empty() || text.starts_with('#') {
+                continue;
+            }
+            let (key, value) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
+            let value = value.trim();
+            let value = value.strip_prefix('=').map_or(value, str::trim);
+            let value = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(value);
+            self.set(line, key, Value::Words(value.to_owned()))?;
         }
-        if is("BEGIN") {
-            let message = format!("the reservation header of line {begun} has no END line");
-            return Err(FileError { line, message });
+        match open {
+            Some(line) => {
+                let message = format!("the reservation header has no line `END {}`", NAMES[0]);
+                Err(self.error(line, message))
+            }
+            None => Ok(()),
         }
-        let failed = |message: String| FileError { line, message };
-        let text = std::str::from_utf8(bytes)
-            .map_err(|_| failed("a line of the reservation header is not UTF-8".to_owned()))?;
-        let text = text.trim().trim_start_matches('-').trim();
-        if text.is_empty() || text.starts_with('#') {
-            continue;
-        }
-        let (key, value) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
-        let value = value.trim();
-        let value = value.strip_prefix('=').map_or(value, str::trim);
-        let value = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(value);
-        let note = draft.set(key, &Value::from(value)).map_err(|error| failed(error.to_string()))?;
-        notes.extend(note.map(|note| (line, note)));
-    }
-    match open {
-        Some(line) => {
-            let message = format!("the reservation header has no line `END {}`", NAMES[0]);
-            Err(FileError { line, message })
-        }
-        None => Ok(notes),
     }
 }
 
@@ -65,14 +65,11 @@ fn contains(line: &[u8], text: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::submission::Submission;
     use splay_model::{Limits, ListType};
+    use splay_protocol::submission::Submission;
 
-    fn read(text: &str) -> Result<(Submission, Vec<(usize, Note)>), String> {
-        let mut draft = Draft::default();
-        let notes = read_header(text.as_bytes(), &mut draft).map_err(|error| error.to_string())?;
-        Ok((draft.finish().unwrap(), notes))
+    fn read(text: &str) -> Result<Submission, String> {
+        super::super::submission_of(|file| file.read_header(text.as_bytes()))
     }
 
     #[test]
@@ -80,7 +77,7 @@ mod tests {
         let text = "require 'splay.base'\n--[[\nBEGIN SPLAY RESSOURCES RESERVATION\n\nnb_splayds 20\n\
                     max_mem 8388608\nnetwork_nb_ports 3\nhostmasks 10.*|*.ch\nlocalization eu\nlist_type RANDOM\n\
                     udp_drop_ratio 0.25\nbits 64\nEND SPLAY RESSOURCES RESERVATION\n--]]\nnb_splayds = 3\n";
-        let (asked, notes) = read(text).unwrap();
+        let asked = read(text).unwrap();
         assert_eq!((asked.instances, asked.list_type), (20, ListType::Random));
         let limits = Limits {
             max_memory_bytes: 8 << 20,
@@ -93,21 +90,20 @@ mod tests {
             (asked.filters.hosts, asked.filters.countries),
             (vec!["10.*".into(), "*.ch".into()], vec!["europe".into()])
         );
-        assert_eq!(notes, [(12, "`bits` has no effect: programs are sent as source".to_owned())]);
     }
 
     #[test]
     fn comments_of_one_line_and_the_other_spelling() {
         let text = "-- BEGIN SPLAY RESOURCES RESERVATION\r\n-- instances 7\r\n--   max_time 2m\r\n-- # why\r\n\
                     --\r\n-- arguments a b\r\n-- END SPLAY RESOURCES RESERVATION\r\n";
-        let (asked, _) = read(text).unwrap();
+        let asked = read(text).unwrap();
         assert_eq!((asked.instances, asked.max_time), (7, 120.0));
         assert_eq!(asked.arguments, ["a", "b"]);
     }
 
     #[test]
     fn a_program_without_a_header_has_the_defaults() {
-        assert_eq!(read("print(1)").unwrap(), (Submission::default(), Vec::new()));
+        assert_eq!(read("print(1)").unwrap(), Submission::default());
     }
 
     #[test]
