@@ -19,7 +19,7 @@ pub use on_testbed::TestbedFaults;
 pub use twins::Twin;
 
 use crate::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, LiveSet, NodeAction};
-use crate::faults::{CrashMode, Effect, Fault};
+use crate::faults::{CrashMode, Effect, Fault, Targets};
 
 /// The churn and faults of a run.
 #[derive(Debug, Clone, Default)]
@@ -199,22 +199,27 @@ impl Scenario {
         self.faults.as_mut()?.answer(matches)
     }
 
-    fn active_faults(&self) -> impl Iterator<Item = &Fault> {
-        self.faults.iter().flat_map(|plan| plan.active().map(|(_, fault)| fault))
+    /// The faults that last at present in a node.
+    fn faults_in(&self, node: u32) -> impl Iterator<Item = (OccurrenceId, &Fault)> {
+        let candidates = self.faults.iter().flat_map(move |plan| plan.active().of_node(node));
+        candidates.filter(
+            move |(_, fault)| matches!(fault.row().targets, Targets::Nodes(nodes) if nodes.contains(node)),
+        )
     }
 
     fn is_paused(&self, node: u32) -> bool {
-        self.active_faults().any(|fault| matches!(fault, Fault::Pause(nodes) if nodes.contains(node)))
+        self.faults_in(node).any(|(_, fault)| matches!(fault, Fault::Pause(_)))
     }
 
     /// Whether a crash that lasts keeps a node down.
     fn is_crashed(&self, node: u32) -> bool {
-        self.active_faults().any(|fault| matches!(fault, Fault::Crash { nodes, .. } if nodes.contains(node)))
+        self.faults_in(node).any(|(_, fault)| matches!(fault, Fault::Crash { .. }))
     }
 
     /// Whether a crash or restart has stopped a node, and is to start it again.
     pub fn awaits_start(&self, node: u32) -> bool {
-        self.restarting.contains_key(&node) || self.crashed.values().any(|nodes| nodes.contains(&node))
+        let has_stopped = |id| self.crashed.get(&id).is_some_and(|nodes| nodes.contains(&node));
+        self.restarting.contains_key(&node) || self.faults_in(node).any(|(id, _)| has_stopped(id))
     }
 
     /// Orders the start of a node. Where the schedule or a crash keeps the node down, the order only stops it.
@@ -237,9 +242,9 @@ impl Scenario {
             NodeAction::Leave => Order::Leave(event.node, self.grace),
             NodeAction::Start => {
                 // A node that joins during its crash starts when that ends.
-                for (id, fault) in self.faults.iter().flat_map(FaultPlan::active) {
-                    if matches!(fault, Fault::Crash { nodes, .. } if nodes.contains(event.node))
-                        && let Some(waiting) = self.crashed.get_mut(&id)
+                let faults: Vec<OccurrenceId> = self.faults_in(event.node).map(|(id, _)| id).collect();
+                for id in faults {
+                    if let Some(waiting) = self.crashed.get_mut(&id)
                         && !waiting.contains(&event.node)
                     {
                         waiting.push(event.node);
@@ -260,8 +265,11 @@ impl Scenario {
     ) -> Vec<Order> {
         let (FaultEvent::Begin(id, fault) | FaultEvent::End(id, fault)) = &event;
         let (id, effect) = (*id, fault.effect());
-        let mut nodes: BTreeSet<u32> =
-            fault.targets().into_iter().flat_map(|nodes| nodes.members(population)).collect();
+        let mut nodes = BTreeSet::new();
+        // The network carries out the faults between nodes by itself.
+        if let Targets::Nodes(set) = fault.row().targets {
+            nodes.extend(set.members(population));
+        }
         if let Fault::Call(_, code) = fault {
             return nodes.into_iter().map(|node| Order::Call(node, code.clone())).collect();
         }
@@ -332,8 +340,9 @@ impl Scenario {
     /// Combines the active faults of a node's machine.
     fn conditions(&self, node: u32) -> MachineConditions {
         let mut conditions = MachineConditions::default();
-        let affects = |fault: &&Fault| fault.targets().iter().any(|nodes| nodes.contains(node));
-        self.active_faults().filter(affects).for_each(|fault| conditions.add(fault));
+        for (_, fault) in self.faults_in(node) {
+            conditions.add(fault);
+        }
         conditions
     }
 }

@@ -17,6 +17,8 @@ pub(crate) struct Participation {
     functions: BTreeMap<String, (Duration, CallProgress)>,
     /// By instance number: whether the node has sent, and whether it has received. `None`: unknown.
     traffic: Vec<Option<(bool, bool)>>,
+    /// How many nodes are silent. A program can have a check for each node, so they aren't counted again for each check.
+    silent: usize,
 }
 
 impl Participation {
@@ -30,11 +32,18 @@ impl Participation {
         if *usage == ResourceUsage::default() {
             return;
         }
+        self.silent -= usize::from(self.is_silent(instance));
         let index = instance as usize;
         self.traffic.resize(self.traffic.len().max(index + 1), None);
         let (has_sent, has_received) = self.traffic[index].get_or_insert_default();
         *has_sent |= usage.sent_bytes > 0;
         *has_received |= usage.received_bytes > 0;
+        self.silent += usize::from(self.is_silent(instance));
+    }
+
+    /// Whether a node is known to have never sent or never received anything.
+    fn is_silent(&self, instance: InstanceNumber) -> bool {
+        matches!(self.traffic.get(instance as usize), Some(Some((false, _) | (_, false))))
     }
 
     /// A function that was called before `end`, and never answered.
@@ -48,11 +57,6 @@ impl Participation {
     }
 
     pub fn count_absent(&self, participants: &BTreeSet<InstanceNumber>) -> usize {
-        let silent = self
-            .traffic
-            .iter()
-            .zip(0..)
-            .filter(|(traffic, _)| traffic.is_some_and(|both| both != (true, true)));
-        silent.filter(|(_, node)| !participants.contains(node)).count()
+        self.silent - participants.iter().filter(|node| self.is_silent(**node)).count()
     }
 }

@@ -1,6 +1,7 @@
 //! Faults: disturbances that a script orders, and their effect on packets. Pure: one implementation for the
 //! simulated network and for the emulated one.
 
+mod active;
 mod bursts;
 mod fault;
 mod kind;
@@ -10,6 +11,7 @@ pub mod packets;
 mod rate_schedule;
 mod table;
 
+pub use active::ActiveFaults;
 pub use bursts::{Bursts, BurstyLoss};
 pub use fault::{CrashMode, Fault, FaultError, LinkSet, TOLERATED_DELAY};
 pub use kind::FaultKind;

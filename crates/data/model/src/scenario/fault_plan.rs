@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::{Twin, named_churn, rates};
 use crate::churn::ChurnSchedule;
-use crate::faults::{AccessSchedules, Fault, LinkRate, NodeSet, RateRule};
+use crate::faults::{AccessSchedules, ActiveFaults, Fault, LinkRate, NodeSet, RateRule};
 use crate::script::{FaultRule, NodeAmount, NodeSelector, Script, SourceError, SourceSpan};
 use crate::seed::{Purpose, Seed, SplitMix64};
 pub use by_state::Question;
@@ -77,7 +77,7 @@ pub struct FaultPlan {
     occurrences: Vec<Occurrence>,
     steps: Vec<(Duration, PlanStep)>,
     next: usize,
-    active: BTreeMap<OccurrenceId, Fault>,
+    active: ActiveFaults<OccurrenceId>,
     /// Occurrences whose targets were chosen before the run.
     pub(super) chosen: Arc<BTreeMap<OccurrenceId, Fault>>,
     population: u32,
@@ -98,7 +98,7 @@ impl FaultPlan {
             occurrences: Vec::new(),
             steps: Vec::new(),
             next: 0,
-            active: BTreeMap::new(),
+            active: ActiveFaults::default(),
             chosen: Arc::default(),
             population,
             seed,
@@ -302,8 +302,8 @@ impl FaultPlan {
     }
 
     /// The faults that last at present.
-    pub fn active(&self) -> impl Iterator<Item = (OccurrenceId, &Fault)> {
-        self.active.iter().map(|(id, fault)| (*id, fault))
+    pub fn active(&self) -> &ActiveFaults<OccurrenceId> {
+        &self.active
     }
 
     /// Returns the next beginning or end that is due at `now`. `live` lists the live nodes in ascending
@@ -318,8 +318,11 @@ impl FaultPlan {
             self.next += 1;
             match step {
                 PlanStep::Begin(id) => {
-                    let chosen = self.chosen.get(&id).cloned();
-                    let fault = chosen.unwrap_or_else(|| self.choose_targets(id, &live()));
+                    let fault = match self.chosen.get(&id) {
+                        Some(chosen) => chosen.clone(),
+                        None if self.chooses_live_nodes(id) => self.choose_targets(id, &live()),
+                        None => self.choose_targets(id, &[]),
+                    };
                     self.selected.clear();
                     if !fault.is_momentary() {
                         self.active.insert(id, fault.clone());
@@ -327,12 +330,18 @@ impl FaultPlan {
                     return Some(FaultEvent::Begin(id, fault));
                 }
                 PlanStep::End(id) => {
-                    if let Some(fault) = self.active.remove(&id) {
+                    if let Some(fault) = self.active.remove(id) {
                         return Some(FaultEvent::End(id, fault));
                     }
                 }
             }
         }
+    }
+
+    /// Listing the live nodes for every rule would take quadratic time in a script with a rule for each node.
+    fn chooses_live_nodes(&self, id: OccurrenceId) -> bool {
+        let sets = self.rule(id).fault.targets();
+        sets.iter().any(|set| matches!(set, NodeSelector::Random(..) | NodeSelector::Where(..)))
     }
 
     /// Chooses the nodes of an occurrence.

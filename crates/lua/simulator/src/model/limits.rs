@@ -37,7 +37,7 @@ impl NetworkModel {
 
     /// The lowest rate that any fault allows from one node to another.
     pub(crate) fn pair_rate(&self, (from, to): (u32, u32)) -> Option<u64> {
-        let rates = self.faults.values().filter_map(|fault| match fault {
+        let rates = self.faults.of_pair((from, to)).filter_map(|fault| match fault {
             Fault::Bandwidth(between, rate) if between.covers(from, to) => Some(*rate),
             _ => None,
         });

@@ -12,12 +12,11 @@ mod latency;
 mod limits;
 mod nodes;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use splay_drivers::driver::Owner;
-use splay_model::faults::{AccessSchedules, Bursts, Fault, packets};
+use splay_model::faults::{AccessSchedules, ActiveFaults, Bursts, Fault, packets};
 use splay_model::seed::{Purpose, Seed, SplitMix64};
 use splay_model::topology::{NetworkPath, PathTable, Topology};
 use splay_tcp_model::links::Crossing;
@@ -69,7 +68,8 @@ pub(crate) struct NetworkModel {
     generators: Generators,
     /// The delay of all packets, while nothing is random.
     fixed_delay: Option<Time>,
-    faults: BTreeMap<FaultId, Fault>,
+    faults: ActiveFaults<FaultId>,
+    pub(crate) counts: FaultCounts,
     applied: u32,
     /// Changes whenever the faults do. Never 0.
     version: u32,
@@ -78,6 +78,24 @@ pub(crate) struct NetworkModel {
     bursts: Bursts,
     /// The latency of hosts that have none between them.
     loopback: Duration,
+}
+
+/// Numbers of active faults. The fast paths depend on there being none of a kind.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct FaultCounts {
+    pub(crate) pauses: i64,
+    /// Faults that can do more to a packet than drop it for certain.
+    changing_packets: i64,
+}
+
+impl FaultCounts {
+    fn add(&mut self, fault: &Fault, number: i64) {
+        match fault {
+            Fault::Pause(_) => self.pauses += number,
+            Fault::Partition(_) | Fault::Drop(_) | Fault::Crash { .. } => {}
+            _ => self.changing_packets += number,
+        }
+    }
 }
 
 /// The random generators of the pairs of hosts that have needed one. A large run has millions.
@@ -118,7 +136,8 @@ impl NetworkModel {
             known_paths: FxHashMap::default(),
             generators: Generators { seed, used: FxHashMap::default() },
             fixed_delay: None,
-            faults: BTreeMap::new(),
+            faults: ActiveFaults::default(),
+            counts: FaultCounts::default(),
             applied: 0,
             version: 1,
         };
@@ -129,10 +148,7 @@ impl NetworkModel {
         let ModelConfig { base, jitter, loss, bursts, duplicate, reorder, .. } = &self.config;
         let DelaySource::AllPairs(Latency::Constant(delay)) = base else { return None };
         let is_plain = jitter.is_zero() && bursts.is_none() && [*loss, *duplicate, reorder.0] == [0.0; 3];
-        let keeps_delays = |fault: &Fault| {
-            matches!(fault, Fault::Partition(_) | Fault::Drop(_) | Fault::Pause(_) | Fault::Crash { .. })
-        };
-        (is_plain && self.faults.values().all(keeps_delays)).then(|| nanoseconds(*delay))
+        (is_plain && self.counts.changing_packets == 0).then(|| nanoseconds(*delay))
     }
 
     pub(crate) fn give_up(&self) -> Time {
@@ -187,28 +203,30 @@ impl NetworkModel {
     /// Whether a fault drops all packets from one host to the other.
     pub(crate) fn is_cut(&self, from: Owner, to: Owner) -> bool {
         let (from, to) = nodes(from, to);
-        self.faults.values().any(|fault| fault.cuts(from, to))
+        self.faults.of_pair((from, to)).any(|fault| fault.cuts(from, to))
     }
 
     /// The faults that apply to a packet. As in the functions below, `datagram` is empty for other packets than datagrams.
-    fn applying(&self, datagram: &[u8]) -> impl Iterator<Item = &Fault> + Clone {
-        packets::applying(self.faults.values(), datagram)
+    fn applying(&self, from: Owner, to: Owner, datagram: &[u8]) -> impl Iterator<Item = &Fault> + Clone {
+        packets::applying(self.faults.of_pair(nodes(from, to)), datagram)
     }
 
     /// Whether a fault can drop a packet from one host to the other.
     pub(crate) fn is_losing(&self, from: Owner, to: Owner, datagram: &[u8]) -> bool {
-        packets::loss(self.applying(datagram), nodes(from, to)) > 0.0
-            || packets::bursts(self.applying(datagram), nodes(from, to)).next().is_some()
+        packets::loss(self.applying(from, to, datagram), nodes(from, to)) > 0.0
+            || packets::bursts(self.applying(from, to, datagram), nodes(from, to)).next().is_some()
     }
 
     /// Whether segments from one host to the other are lost in bursts.
     pub(crate) fn has_bursts(&self, from: Owner, to: Owner) -> bool {
-        self.config.bursts.is_some() || packets::bursts(self.applying(&[]), nodes(from, to)).next().is_some()
+        self.config.bursts.is_some()
+            || packets::bursts(self.applying(from, to, &[]), nodes(from, to)).next().is_some()
     }
 
     /// Sends a packet through the bursty losses of its path, and returns whether it's lost.
     pub(crate) fn loses_in_burst(&mut self, from: Owner, to: Owner, datagram: &[u8]) -> bool {
-        let of_faults = packets::bursts(packets::applying(self.faults.values(), datagram), nodes(from, to));
+        let applying = packets::applying(self.faults.of_pair(nodes(from, to)), datagram);
+        let of_faults = packets::bursts(applying, nodes(from, to));
         self.bursts.loses(
             self.config.bursts.into_iter().chain(of_faults),
             nodes(from, to),
@@ -218,7 +236,7 @@ impl NetworkModel {
 
     /// Probability that a packet is lost, apart from bursts.
     pub(crate) fn loss(&mut self, from: Owner, to: Owner, datagram: &[u8]) -> f64 {
-        let passes = 1.0 - packets::loss(self.applying(datagram), nodes(from, to));
+        let passes = 1.0 - packets::loss(self.applying(from, to, datagram), nodes(from, to));
         let random_loss = 1.0 - (1.0 - self.way(from, to).loss) * (1.0 - self.config.loss);
         1.0 - passes * (1.0 - random_loss)
     }
@@ -257,7 +275,7 @@ impl NetworkModel {
             return Some(Crossing::after(delay));
         }
         let bytes = datagram.unwrap_or_default();
-        let by_faults = packets::loss(self.applying(bytes), nodes(from, to));
+        let by_faults = packets::loss(self.applying(from, to, bytes), nodes(from, to));
         let loss = datagram_loss(1.0 - (1.0 - by_faults) * (1.0 - self.config.loss), bytes.len());
         if self.draw_loss(from, to, loss) | self.loses_in_burst(from, to, bytes) {
             *is_faulted = self.is_losing(from, to, bytes);
@@ -278,7 +296,7 @@ impl NetworkModel {
             return Delivery { delay, copy: None, faulted: false };
         }
         let (delay, late) = self.delay_in_train(from, to, datagram, &mut train);
-        let by_faults = packets::duplicates(self.applying(datagram), nodes(from, to));
+        let by_faults = packets::duplicates(self.applying(from, to, datagram), nodes(from, to));
         let doubled = 1.0 - (1.0 - by_faults) * (1.0 - self.config.duplicate);
         let twice = doubled > 0.0 && self.generators.of(from, to).unit() < doubled;
         let copy = twice.then(|| self.delay(from, to, datagram).0);
@@ -287,9 +305,10 @@ impl NetworkModel {
 
     /// Changes a byte of a datagram with the probability of its faults. Returns whether it did.
     pub(crate) fn corrupt(&mut self, from: Owner, to: Owner, bytes: &mut [u8]) -> bool {
+        let pair = nodes(from, to);
         self.fixed_delay.is_none()
             && !self.faults.is_empty()
-            && packets::corrupt(self.faults.values(), nodes(from, to), self.generators.of(from, to), bytes)
+            && packets::corrupt(self.faults.of_pair(pair), pair, self.generators.of(from, to), bytes)
     }
 
     /// The delay of all packets with this latency, if it doesn't vary.
@@ -329,8 +348,8 @@ impl NetworkModel {
             if share > 0.0 && random.unit() < share {
                 delay += time.as_nanos() as i128;
             }
-            let late =
-                packets::late(packets::applying(self.faults.values(), datagram), nodes(from, to), random);
+            let applying = packets::applying(self.faults.of_pair(nodes(from, to)), datagram);
+            let late = packets::late(applying, nodes(from, to), random);
             // Jitter can make the sum negative.
             (Time::try_from((delay + late).max(0)).unwrap_or(Time::MAX), late != 0)
         })
@@ -344,7 +363,7 @@ impl NetworkModel {
     /// Mean round trip.
     pub(crate) fn round_trip(&mut self, a: Owner, b: Owner) -> Time {
         let mut sum = self.way(a, b).latency.mean() + self.way(b, a).latency.mean();
-        for fault in self.faults.values() {
+        for fault in self.faults.of_pair(nodes(a, b)) {
             if let Fault::Delay(between, least, most) = fault {
                 for covered in [covers(between, a, b), covers(between, b, a)] {
                     sum += if covered { more(*least, *most).mean() } else { Duration::ZERO };
@@ -363,6 +382,7 @@ impl NetworkModel {
         self.applied += 1;
         let id = FaultId(self.applied);
         if !fault.is_momentary() {
+            self.counts.add(&fault, 1);
             self.faults.insert(id, fault);
             self.version += 1;
             self.fixed_delay = self.find_fixed_delay();
@@ -372,28 +392,37 @@ impl NetworkModel {
 
     /// Removes a fault and returns it.
     pub(crate) fn end_fault(&mut self, id: FaultId) -> Option<Fault> {
-        let ended = self.faults.remove(&id);
+        let ended = self.faults.remove(id);
+        if let Some(fault) = &ended {
+            self.counts.add(fault, -1);
+        }
         self.version += 1;
         self.fixed_delay = self.find_fixed_delay();
         ended
     }
 
-    pub(crate) fn faults(&self) -> impl Iterator<Item = &Fault> {
-        self.faults.values()
+    pub(crate) fn faults(&self) -> &ActiveFaults<FaultId> {
+        &self.faults
+    }
+
+    /// Whether the index and the counts agree with the faults.
+    pub(crate) fn has_consistent_faults(&self) -> bool {
+        let mut counts = FaultCounts::default();
+        for (_, fault) in self.faults.all() {
+            counts.add(fault, 1);
+        }
+        counts == self.counts && self.faults.is_consistent()
     }
 
     /// Whether a fault holds packets back.
     pub(crate) fn has_pauses(&self) -> bool {
-        self.faults.values().any(|fault| matches!(fault, Fault::Pause(_)))
+        self.counts.pauses > 0
     }
 
     /// Whether a fault holds the packets of an instance back.
     #[inline]
     pub(crate) fn is_paused(&self, owner: Owner) -> bool {
-        !self.faults.is_empty()
-            && self
-                .faults
-                .values()
-                .any(|fault| matches!(fault, Fault::Pause(nodes) if nodes.contains(node(owner))))
+        let pauses = |fault: &Fault| matches!(fault, Fault::Pause(nodes) if nodes.contains(node(owner)));
+        self.has_pauses() && self.faults.of_node(node(owner)).any(|(_, fault)| pauses(fault))
     }
 }

@@ -67,7 +67,7 @@ impl Network {
 
     /// Whether a fault drops all packets between two nodes, in either direction.
     pub(crate) fn is_cut_between(&self, one: u32, other: u32) -> bool {
-        let mut faults = self.model.iter().flat_map(|model| model.faults());
+        let mut faults = self.model.iter().flat_map(|model| model.faults().of_pair((one, other)));
         faults.any(|fault| fault.cuts(one, other) || fault.cuts(other, one))
     }
 
@@ -123,40 +123,44 @@ impl Network {
         }
     }
 
-    fn any_fault(&self, is: impl Fn(&Fault) -> bool) -> bool {
-        self.model.as_ref().is_some_and(|model| model.faults().any(is))
+    /// Searches the faults that can concern a pair of nodes, or one node if it's given twice.
+    fn any_fault(&self, pair: (u32, u32), is: impl Fn(&Fault) -> bool) -> bool {
+        self.model.as_ref().is_some_and(|model| model.faults().of_pair(pair).any(is))
     }
 
     /// Whether a fault or a NAT refuses connections between two hosts.
     pub(super) fn refuses(&self, from: HostId, at: HostId) -> bool {
         let (from, at) = (self.hosts.owner_on(from), self.hosts.owner_on(at));
-        self.is_hidden_from(at, from)
-            || self.any_fault(|fault| matches!(fault, Fault::Refuse(between) if covers(between, from, at)))
+        let refuses = |fault: &Fault| matches!(fault, Fault::Refuse(between) if covers(between, from, at));
+        self.is_hidden_from(at, from) || self.any_fault((node(from), node(at)), refuses)
     }
 
     /// Whether an instance can open no more sockets.
     pub(super) fn has_no_sockets(&self, owner: Owner) -> bool {
         let node = node(self.hosts.owner_on(self.hosts.host_of(owner)));
-        self.any_fault(|fault| matches!(fault, Fault::NoSockets(nodes) if nodes.contains(node)))
+        self.any_fault((node, node), |fault| matches!(fault, Fault::NoSockets(nodes) if nodes.contains(node)))
     }
 
     /// Whether a fault fills the backlogs of a host.
     pub(super) fn is_flooded(&self, host: HostId) -> bool {
-        let host = self.hosts.owner_on(host);
-        self.any_fault(|fault| matches!(fault, Fault::FullBacklog(nodes) if nodes.contains(node(host))))
+        let node = node(self.hosts.owner_on(host));
+        self.any_fault(
+            (node, node),
+            |fault| matches!(fault, Fault::FullBacklog(nodes) if nodes.contains(node)),
+        )
     }
 
     /// Whether a host's machine has lost power.
     pub(super) fn is_off(&self, host: HostId) -> bool {
         let host = self.hosts.owner_on(host);
         let silently = |fault: &Fault| matches!(fault, Fault::Crash { mode: CrashMode::Silently, nodes, .. } if nodes.contains(node(host)));
-        self.any_fault(silently)
+        self.any_fault((node(host), node(host)), silently)
     }
 
     /// Returns the extra delay of the name service, and whether it resolves names.
     pub(super) fn name_faults(&self, owner: Owner) -> (Time, bool) {
         let (mut late, mut known, position) = (0, true, self.position(owner));
-        for fault in self.model.iter().flat_map(|model| model.faults()) {
+        for (_, fault) in self.model.iter().flat_map(|model| model.faults().of_node(position)) {
             match fault {
                 Fault::SlowNames(nodes, by) if nodes.contains(position) => late += nanoseconds(*by),
                 Fault::NoNames(nodes) => known &= !nodes.contains(position),

@@ -103,6 +103,11 @@ impl Network {
         self.check_owners();
         self.check_ports();
         self.check_reports();
+        assert!(
+            self.model.as_ref().is_none_or(|model| model.has_consistent_faults()),
+            "invariant `fault index`: at {}, the index or the counts differ from the active faults",
+            self.now
+        );
         for (number, socket) in &self.sockets {
             items += self.check_buffers(
                 SocketRef { id: SocketId(number as u32), generation: socket.generation },

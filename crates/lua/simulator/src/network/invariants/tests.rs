@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use splay_drivers::driver::{Family, Owner, SocketId, Transport, WatchMode};
+use splay_model::faults::{Fault, NodeSet};
 use splay_model::seed::Seed;
 
 use crate::network::socket::{SocketState, Stream};
@@ -87,6 +88,10 @@ const CORRUPTIONS: &[Corruption] = &[
     ("paused events", |network| network.paused.push((Owner(0), harmless_event()))),
     ("datagrams are conserved", |network| network.events = Default::default()),
     ("datagrams are conserved", |network| network.counters.drops += 1),
+    ("fault index", |network| {
+        network.begin_fault(Fault::Pause(NodeSet::numbers([3]))).unwrap();
+        network.model.as_mut().unwrap().counts.pauses = 0;
+    }),
     ("socket owners", |network| network.entry(SENDER).unwrap().owner = Owner(1)),
     ("socket owners", |network| network.owned[0].clear()),
     ("port bindings", |network| network.entry(LISTENER).unwrap().state = SocketState::Fresh),
