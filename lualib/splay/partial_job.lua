@@ -3,7 +3,8 @@
 --- ignore metamethods would see the difference, so their replacements read that field first. The
 --- runtime loads this file before the program, and only if `job` begins as a partial table.
 ---@diagnostic disable: duplicate-set-field (replacing standard functions is the point)
--- The originals are called in tail calls, so that errors name the line of the program.
+-- The originals get exactly the program's arguments, in tail calls, so that their errors are the
+-- same and name the line of the program.
 
 local get_metatable, set_metatable = getmetatable, setmetatable
 local plain_pairs, plain_next, raw_get, raw_set = pairs, next, rawget, rawset
@@ -12,54 +13,60 @@ local foreach, debug_get, debug_set = table.foreach, debug.getmetatable, debug.s
 -- What `getmetatable` returns for a partial table.
 local PARTIAL = "partial job"
 
-function _G.pairs(t)
+function _G.pairs(...)
+  local t = ...
   if get_metatable(t) == PARTIAL then local _ = t.nodes end
-  return plain_pairs(t)
+  return plain_pairs(...)
 end
 
-function _G.next(t, key)
+function _G.next(...)
+  local t, key = ...
   if key == nil and get_metatable(t) == PARTIAL then local _ = t.nodes end
-  return plain_next(t, key)
+  return plain_next(...)
 end
 
-function table.foreach(t, f)
+function table.foreach(...)
+  local t = ...
   if get_metatable(t) == PARTIAL then local _ = t.nodes end
-  return foreach(t, f)
+  return foreach(...)
 end
 
-function _G.rawget(t, key)
+function _G.rawget(...)
+  local t, key = ...
   if (key == "nodes" or key == "get_live_nodes") and get_metatable(t) == PARTIAL then
     local _ = t.nodes
   end
-  return raw_get(t, key)
+  return raw_get(...)
 end
 
-function _G.rawset(t, key, value)
+function _G.rawset(...)
+  local t, key = ...
   if (key == "nodes" or key == "get_live_nodes") and get_metatable(t) == PARTIAL then
     local _ = t.nodes
   end
-  return raw_set(t, key, value)
+  return raw_set(...)
 end
 
-function _G.setmetatable(t, ...)
+function _G.setmetatable(...)
+  local t = ...
   if get_metatable(t) == PARTIAL then local _ = t.nodes end
-  return set_metatable(t, ...)
+  return set_metatable(...)
 end
 
-function debug.setmetatable(value, ...)
+function debug.setmetatable(...)
+  local value = ...
   if get_metatable(value) == PARTIAL then local _ = value.nodes end
-  return debug_set(value, ...)
+  return debug_set(...)
 end
 
-function _G.getmetatable(value)
-  local metatable = get_metatable(value)
-  if metatable == PARTIAL then return nil end
-  return metatable
+function _G.getmetatable(...)
+  if get_metatable((...)) == PARTIAL then return nil end
+  return get_metatable(...)
 end
 
-function debug.getmetatable(value)
-  if get_metatable(value) == PARTIAL then return nil end
-  return debug_get(value)
+function debug.getmetatable(...)
+  if get_metatable((...)) == PARTIAL then return nil end
+  return debug_get(...)
 end
 
 return true

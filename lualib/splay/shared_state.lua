@@ -90,7 +90,9 @@ local function finalise_proxies()
 end
 
 function _G.newproxy(model)
-  local proxy = new_proxy(model)
+  local ok, proxy = pcall(new_proxy, model)
+  -- Repeated as a tail call, a failing call names the line of the program.
+  if not ok then return new_proxy(model) end
   if not model then return proxy end
   local companion = on_collection(finalise, proxy)
   set_environment(proxy, { companion })
@@ -147,21 +149,22 @@ end
 -- Only tables and userdata have metatables of their own; all other values have that of their type.
 local is_node = base.is_node
 
-function debug.setmetatable(value, ...)
+function debug.setmetatable(...)
+  local value = ...
   local kind = type(value)
   if kind ~= "table" and (kind ~= "userdata" or is_node(value)) then warn "debug.setmetatable" end
-  return set_meta(value, ...)
+  return set_meta(...)
 end
 
 local get_metatable, warn_of_file_metatable = getmetatable, core.warn_of_file_metatable
 local stdin, stdout = io.stdin, io.stdout
 
-function _G.getmetatable(value)
-  local metatable = get_metatable(value)
-  if type(value) == "userdata" and metatable == get_metatable(stdin) then
+function _G.getmetatable(...)
+  local value = ...
+  if type(value) == "userdata" and get_metatable(value) == get_metatable(stdin) then
     warn_of_file_metatable()
   end
-  return metatable
+  return get_metatable(...)
 end
 
 -- The state has one default file for reading and one for writing. Each instance sets its own files
@@ -180,13 +183,21 @@ end
 
 function io.input(file)
   local own = own()
-  if file ~= nil then own.reading = input(file) end
+  if file ~= nil then
+    local ok, opened = pcall(input, file)
+    if not ok then return input(file) end
+    own.reading = opened
+  end
   return own.reading or stdin
 end
 
 function io.output(file)
   local own = own()
-  if file ~= nil then own.writing = output(file) end
+  if file ~= nil then
+    local ok, opened = pcall(output, file)
+    if not ok then return output(file) end
+    own.writing = opened
+  end
   return own.writing or stdout
 end
 

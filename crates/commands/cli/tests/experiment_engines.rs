@@ -166,6 +166,12 @@ fn all_sizes_run_in_the_mode_of_the_largest() {
     experiment(&churn, &["run", "e.toml"]).ended(0);
     assert_eq!(options(&churn, "lua_states"), ["\"shared\""; 2]);
 
+    for shared in ["instances = 2\nlua_states = 'shared'", "churn = 'at 0s join 70'\nfor = '1s'"] {
+        let tuned = measuring("1", &format!("garbage = '50%'\n{shared}"));
+        experiment(&tuned, &["run", "e.toml"]).ended(0);
+        assert_eq!(options(&tuned, "garbage_percent"), ["50"]);
+    }
+
     let real = measuring("1", "engine = 'run'\ninstances = [2, 65]");
     experiment(&real, &["run", "e.toml"]).ended(0);
     assert_eq!(options(&real, "jit"), ["false"; 2]);

@@ -56,12 +56,14 @@ impl Loaded {
         let may_limit_rates =
             |factor: &Factor| ["bandwidth", "topology", "faults"].contains(&factor.name.as_str());
         let is_script = |factor: &Factor| ["churn", "faults"].contains(&factor.name.as_str());
+        let may_share_state =
+            |factor: &Factor| ["lua_states", "churn", "topology"].contains(&factor.name.as_str());
         let mut examples = examples(experiment);
         // Other keys are checked beside the groups, and scripts and queues beside the network. They must not get the blame
         // for these.
         examples.sort_by_key(|example| {
             let factor = example.factor();
-            (!is_group(factor), is_queue(factor), is_script(factor))
+            (!is_group(factor), factor.name == "garbage", is_queue(factor), is_script(factor))
         });
         let all: Vec<&Setting> = examples
             .iter()
@@ -92,7 +94,7 @@ impl Loaded {
                     || is_group(other)
                     || ((has_groups || is_script(factor)) && other.name == "topology")
                     || (is_queue(factor) && may_limit_rates(other))
-                    || (factor.name == "garbage" && other.name == "lua_states")
+                    || (factor.name == "garbage" && may_share_state(other))
             };
             let needed = example.options.iter().filter(|(other, _)| is_needed(other));
             words.extend(needed.filter_map(|(other, level)| option_word(engine, other, level)));

@@ -185,6 +185,29 @@ fn the_choice_of_lua_states_is_recorded_and_repeated() {
     assert_ne!(outputs[0], outputs[1]);
 }
 
+#[test]
+fn errors_of_wrapped_functions_and_the_order_of_job_are_equal_in_both_kinds_of_state() {
+    let workspace = Workspace::with(
+        r#"for name in ("pairs next table.foreach rawget rawset setmetatable getmetatable debug.setmetatable "
+               .. "debug.getmetatable newproxy io.input io.output"):gmatch "%S+" do
+             for _, arguments in ipairs { "", "nil", "true", "{}", "{}, true", "'no/such/file'" } do
+               print(name, arguments, pcall(loadstring(name .. "(" .. arguments .. ")", "=call")))
+             end
+           end
+           for name in pairs(job) do print(name) end"#,
+    );
+    for seed in ["1", "5", "9"] {
+        let output = |mode| {
+            Outcome::of(workspace.splay(&["sim", "app.lua", "--seed", seed, "--lua-states", mode]))
+                .ended(0)
+                .out
+        };
+        let separate = output("separate");
+        assert!(separate.contains("call:1: bad argument #1 to 'pairs' (value expected)"), "{separate}");
+        assert_eq!(separate, output("shared"), "seed {seed}");
+    }
+}
+
 mod long {
     use super::*;
 

@@ -208,12 +208,13 @@ impl ListView {
 
 /// Gives the job table on top its list, or makes it a partial table.
 pub(super) fn install(cx: &Ctx, stack: Stack) {
-    if !cx.has_partial_job() {
-        ListView::Initial.push_whole(cx, stack);
-        stack.set_field(-2, c"nodes");
-        return stack.add_function(c"get_live_nodes", live_nodes);
-    }
+    // The order of `pairs` depends on a table's history, so a complete table goes through the same steps as a partial one.
     stack.add_function(PLACEHOLDER, live_nodes);
+    if !cx.has_partial_job() {
+        let job = stack.top();
+        ListView::Initial.push_whole(cx, stack);
+        return complete(stack, job);
+    }
     stack.stored(cx.common(stack, "metatable of a partial job", || {
         function_table(stack, &[(c"__index", missing_field), (c"__newindex", new_field)]);
         stack.push_str(PARTIAL_JOB);
@@ -222,12 +223,12 @@ pub(super) fn install(cx: &Ctx, stack: Stack) {
     stack.set_metatable(-2);
 }
 
-/// Completes the partial job table at index 1. The value on top, which is popped, becomes its field `nodes`.
-fn complete(stack: Stack) {
+/// Completes the partial job table at a positive index. The value on top, which is popped, becomes its field `nodes`.
+fn complete(stack: Stack, job: i32) {
     stack.push_nil();
-    stack.set_metatable(1);
-    stack.set_field(1, c"nodes");
-    stack.push_value(1);
+    stack.set_metatable(job);
+    stack.set_field(job, c"nodes");
+    stack.push_value(job);
     stack.push_nil();
     stack.set_field(-2, PLACEHOLDER);
     stack.add_function(c"get_live_nodes", live_nodes);
@@ -261,7 +262,7 @@ native! {
             Some(b"nodes") => {
                 ListView::Initial.push_whole(cx, stack);
                 stack.push_value(-1);
-                complete(stack);
+                complete(stack, 1);
             }
             // The same function as the complete table has.
             Some(b"get_live_nodes") => stack.field(1, PLACEHOLDER),
@@ -279,11 +280,11 @@ native! {
         match name.as_deref() {
             Some(b"nodes") => {
                 stack.push_value(3);
-                complete(stack);
+                complete(stack, 1);
             }
             Some(b"get_live_nodes") => {
                 ListView::Initial.push_whole(cx, stack);
-                complete(stack);
+                complete(stack, 1);
             }
             _ => {}
         }
