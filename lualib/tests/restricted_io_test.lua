@@ -176,7 +176,14 @@ describe("restricted_io", function()
 
   it("gives back the descriptors of forgotten files", function()
     put("f", "x")
-    for _ = 1, 50 do expect((rio.open("f"))).truthy() end
+    local forgotten, opened = setmetatable({}, { __mode = "v" }), 0
+    for i = 1, 50 do
+      forgotten[i] = rio.open("f")
+      if forgotten[i] then opened = opened + 1 end
+    end
+    -- Otherwise a failure would leave no descriptors for the next tests.
+    for _, file in pairs(forgotten) do file:close() end
+    expect(opened).equal(50)
   end)
 
   it("limits files", function()

@@ -17,6 +17,8 @@
 //!
 //! Of a page of the reference, the blocks before its first heading of the second level run.
 
+#[path = "guide/lua_states.rs"]
+mod lua_states;
 #[path = "guide/page.rs"]
 mod page;
 #[path = "guide/transcript.rs"]
@@ -135,11 +137,10 @@ fn run_pages(is_chosen: impl Fn(&str) -> bool) {
     assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
 }
 
-#[test]
-#[ignore = "full tier: runs in real time"]
-fn each_page_of_the_reference_begins_with_an_example_that_runs() {
+/// The pages of the reference, each with only the blocks of its first example.
+fn reference_pages() -> Vec<Page> {
     const WITHOUT_EXAMPLE: [&str; 3] = ["applications", "figures", "glossary"];
-    let mut failures = Vec::new();
+    let mut pages = Vec::new();
     for entry in fs::read_dir(docs().join("reference")).expect("the reference") {
         let path = entry.expect("readable").path();
         let name = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".md"));
@@ -153,8 +154,15 @@ fn each_page_of_the_reference_begins_with_an_example_that_runs() {
         let mut page = Page::read(&path);
         page.blocks.retain(|block| first_heading.is_none_or(|heading| block.line <= heading));
         assert!(page.blocks.iter().any(|block| block.language() == "sh"), "{}: no example", path.display());
-        failures.extend(run(&page).err());
+        pages.push(page);
     }
+    pages
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn each_page_of_the_reference_begins_with_an_example_that_runs() {
+    let failures: Vec<String> = reference_pages().iter().filter_map(|page| run(page).err()).collect();
     assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
 }
 
@@ -177,11 +185,9 @@ fn the_rings_picture_is_drawn_again() {
     }
 }
 
-/// Runs a page; an error tells the line and what is wrong with it.
-fn run(page: &Page) -> Result<(), String> {
+/// Makes the folder in which a reader begins a page.
+fn folder_for(page: &Page) -> Result<tempfile::TempDir, String> {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let splay = assert_cmd::cargo::cargo_bin("splay");
-    let programs = splay.parent().expect("in a folder");
     // Pages may name the checkout's applications.
     std::os::unix::fs::symlink(docs().join("../apps"), folder.path().join("apps"))
         .expect("its files are ours");
@@ -191,6 +197,14 @@ fn run(page: &Page) -> Result<(), String> {
         fs::copy(&program, folder.path().join(program.file_name().expect("a file")))
             .map_err(|error| format!("{}: {error}", program.display()))?;
     }
+    Ok(folder)
+}
+
+/// Runs a page; an error tells the line and what is wrong with it.
+fn run(page: &Page) -> Result<(), String> {
+    let folder = folder_for(page)?;
+    let splay = assert_cmd::cargo::cargo_bin("splay");
+    let programs = splay.parent().expect("in a folder");
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap_or_default());
 
     let mut output = None; // of the block before this one, if it was run

@@ -68,6 +68,7 @@ mod run_messages;
 mod same_results;
 mod sandbox;
 mod saturation;
+mod scale;
 mod seeds;
 mod service_signals;
 mod sharing;

@@ -42,7 +42,7 @@ fn selected(variable: &str) -> Option<String> {
 }
 
 /// Returns the lines of output, the reason of the end, the virtual time and the recording's hash.
-fn run(file: &Path, seed: u64) -> (Vec<String>, Vec<EndReason>, Duration, u128) {
+fn run(file: &Path, seed: u64, shares_lua_state: bool) -> (Vec<String>, Vec<EndReason>, Duration, u128) {
     let program = Arc::new(Program::load(file).expect("program loads"));
     let lines = Rc::new(RefCell::new(Vec::new()));
     let ends = Rc::new(RefCell::new(Vec::new()));
@@ -59,6 +59,7 @@ fn run(file: &Path, seed: u64) -> (Vec<String>, Vec<EndReason>, Duration, u128) 
     let config = SimulationConfig {
         seed: Seed::new(seed),
         alone: true,
+        shares_lua_state,
         network: NetworkConfig::default(),
         ..SimulationConfig::new(program)
     };
@@ -75,7 +76,7 @@ fn library_tests_pass() {
     assert!(!files.is_empty(), "no test file");
     let mut failed = Vec::new();
     for file in files {
-        let (lines, ends, time, _) = run(&file, 1);
+        let (lines, ends, time, _) = run(&file, 1, false);
         let summary = lines.last().map_or("no output", String::as_str);
         println!("{}: {summary} ({time:?})", file.display());
         if ends != [EndReason::Exit(0)] || !summary.ends_with(" passed, 0 failed") {
@@ -86,9 +87,39 @@ fn library_tests_pass() {
     assert!(failed.is_empty(), "failed: {failed:?}");
 }
 
+/// These tests need `collectgarbage()`, which a shared state may skip, with a warning.
+const NEED_A_COLLECTION: [(&str, &str); 2] = [
+    ("restricted_io_test.lua", "gives back the descriptors of forgotten files"),
+    ("ssl_test.lua", "close when nobody holds them any more"),
+];
+
+#[test]
+#[ignore = "full tier: takes several seconds"]
+fn a_shared_state_gives_the_same_results() {
+    let mut differences = Vec::new();
+    for file in test_files() {
+        let separate = run(&file, 1, false);
+        let shared = run(&file, 1, true);
+        let is_equal = match NEED_A_COLLECTION.iter().find(|(name, _)| file.ends_with(name)) {
+            Some((_, exception)) => {
+                let is_required = |line: &&String| line.starts_with("ok ") && !line.ends_with(exception);
+                separate.0.iter().filter(is_required).eq(shared.0.iter().filter(is_required))
+            }
+            // TLS's random bytes change the recording's hash in every run.
+            None if file.ends_with("smtp_test.lua") => separate.0 == shared.0 && separate.2 == shared.2,
+            None => separate == shared,
+        };
+        if !is_equal {
+            let new_lines: Vec<_> = shared.0.iter().filter(|line| !separate.0.contains(line)).collect();
+            differences.push(format!("{}: ended with {:?}, after {new_lines:#?}", file.display(), shared.1));
+        }
+    }
+    assert!(differences.is_empty(), "\n{}", differences.join("\n"));
+}
+
 #[test]
 fn a_run_repeats_itself() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../lualib/tests");
     let file = folder.join("socket_test.lua").canonicalize().expect("the test exists");
-    assert_eq!(run(&file, 5), run(&file, 5));
+    assert_eq!(run(&file, 5, false), run(&file, 5, false));
 }

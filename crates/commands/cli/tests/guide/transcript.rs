@@ -132,7 +132,7 @@ fn is_time(word: &str) -> bool {
 }
 
 /// Whether this is a results folder: `runs/app/20260215T094521Z-cb76`.
-fn is_run_folder(word: &str) -> bool {
+pub fn is_run_folder(word: &str) -> bool {
     let name = word.rsplit('/').next().unwrap_or_default();
     name.len() == 21 && name.as_bytes()[8] == b'T' && name.as_bytes()[15..17] == *b"Z-"
 }
