@@ -341,7 +341,7 @@ fn refusals_are_one_line_and_a_status() {
     let out = &outcome.out;
     for expected in [
         "splay: header.lua:3: unknown key `nb_spalyds` (did you mean `nb_splayds`?)",
-        "splay: --instances: must be at least 1",
+        "splay: invalid value '0' for '--instances <N>': must be at least 1",
         "splay: refused: ",
         "accepts at most 67.1 MB (max_upload_bytes)",
         "failed",
