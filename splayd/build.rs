@@ -1,4 +1,4 @@
-//! Lets native libraries of jobs find Lua's functions in the executable.
+//! Lets native libraries of jobs find Lua's functions in the executable, and links the hooks of `src/jobd/file_hooks.rs`.
 
 use std::fs;
 
@@ -8,4 +8,5 @@ fn main() {
     println!("cargo:rerun-if-changed={}", exports.display());
     println!("cargo:rustc-link-arg-bins=-Xlinker");
     println!("cargo:rustc-link-arg-bins=--dynamic-list={}", exports.display());
+    println!("cargo:rustc-link-arg-bins=-Wl,--wrap=fopen64,--wrap=fwrite,--wrap=fflush,--wrap=fclose");
 }

@@ -45,6 +45,7 @@ local M = {}
 ---@field stores nil|fun(files: integer, bytes: integer, fds: integer): integer, integer, integer
 --- takes the current file usage and returns the object store usage, since both count towards the
 --- same limits. If it returns true as a fourth value, writes that need more space are rejected
+---@field no_room nil|fun() called when a write is rejected for that reason
 
 local settings ---@type splay.restricted_io.Settings?
 -- By hash: {size: largest offset ever written, name, doomed: removed while open}. The space of a
@@ -72,6 +73,7 @@ end
 
 local function refuse_job()
   stores(0, 0, 0)
+  if settings.no_room then settings.no_room() end
   return nil, "No disk space: the job has used up its part of the free space on this machine"
 end
 

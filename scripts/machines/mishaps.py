@@ -13,6 +13,8 @@ NODES = ["node1", "node2", "node3"]
 # About as long as the sweep takes when nothing goes wrong.
 SPAN_SECONDS = 22
 
+ABORT = "the processes of a job abort"
+
 RESULTS = "home/tester/.local/state/splay/results"
 
 # Lists the user's processes on this host.
@@ -49,7 +51,7 @@ class Step:
 
 
 def prepare(cluster: Cluster, seed: int) -> None:
-    """Gives each host a clock that can step, and each node a home that can fill up. With odd seeds, it's noexec."""
+    """Gives each host a clock that can step, and each node disks that can fill up. With odd seeds, homes are noexec."""
     for host in ["front", *NODES]:
         (cluster.folder / host / "tmp/clock").write_bytes(struct.pack("i", 0))
     compiler = ["cc", "-shared", "-fPIC", "-xc", "-", "-o", str(cluster.folder / "clock.so")]
@@ -57,6 +59,8 @@ def prepare(cluster: Cluster, seed: int) -> None:
     cluster.as_root("echo /mnt/clock.so >/etc/ld.so.preload")
     for host in NODES:
         cluster.as_root(f"mount -t tmpfs -o uid=tester,size=1g{',noexec' * (seed % 2)} home /home/tester", host)
+        disks = "for folder in /tmp /var/tmp; do mount -t tmpfs -o size=1g tmp $folder; done"
+        cluster.as_root(f"{disks}; touch /tmp/clock; mount --bind /mnt/{host}/tmp/clock /tmp/clock", host)
 
 
 def command(seconds: float, host: str, line: str) -> Step:
@@ -129,7 +133,7 @@ def small_host(at: float, dice: random.Random) -> list[Step]:
 def reboot(at: float, dice: random.Random) -> list[Step]:
     # The first host has the results. Ageing their heartbeat stands for the minutes that it takes to come back.
     line = f"""while ids=$({PGREP} --runstates R,S,D,T); do kill -KILL $ids || true; done
-        find /mnt/node1/tmp /mnt/node1/var-tmp -mindepth 1 -maxdepth 1 ! -name clock -exec rm -rf {{}} +
+        find /tmp /var/tmp -mindepth 1 -maxdepth 1 ! -name clock -exec rm -rf {{}} +
         rm -rf ~tester/.cache; touch -c -d '1 hour ago' /{RESULTS}/*/alive"""
     return [command(at, "node1", line)]
 
@@ -138,6 +142,31 @@ def outage_during_a_deadline(at: float, dice: random.Random) -> list[Step]:
     next_job = f"while {JOBDS} && [ $SECONDS -lt 6 ]; do sleep 0.1; done; until {JOBDS} || [ $SECONDS -ge 9 ]; do sleep 0.1; done"
     line = f"{next_job}; sleep 1.5; ip link set eth0 down; sleep 9; ip link set eth0 up"
     return in_background(at, dice.choice(NODES), "outage", line, 12)
+
+
+def small_disk(at: float, dice: random.Random) -> list[Step]:
+    # That's enough room to accept a job, but not for the scratch file of its instance.
+    host, size = dice.choice(NODES), "$(($(df -k --output=used /tmp | tail -n 1) + 30000))k"
+    return [
+        command(at, host, f"until mount -o remount,size={size} /tmp; do :; done"),
+        command(at + dice.choice([6, 15]), host, "mount -o remount,size=1g /tmp"),
+    ]
+
+
+def suspension(at: float, dice: random.Random) -> list[Step]:
+    # If all nodes stop together, as with `scontrol suspend`, none is awake to miss another.
+    hosts, seconds = dice.choice([NODES, [dice.choice(NODES)]]), dice.choice([3, 9])
+    stops = [command(at, host, f"kill -STOP $({PGREP}) || true") for host in hosts]
+    return stops + [command(at + seconds, host, f"kill -CONT $({PGREP}) || true") for host in hosts]
+
+
+def intermittent_abort(_at: float, _dice: random.Random) -> list[Step]:
+    # The signal stands for an assertion that fails in one run. Other mishaps could lose its report, so they wait.
+    jobds = "--uid tester --full ' [j]obd '"
+    line = f"""until [ $(pgrep --count --older 1 {jobds}) = 3 ] && ! pgrep --older 3 {jobds}; do sleep 0.1; done
+        pkill -ABRT {jobds}
+        until grep -qs 'signal 6' /{RESULTS}/*/errors || [ $SECONDS -ge 30 ]; do sleep 0.1; done"""
+    return [Step(0, ABORT, lambda cluster: cluster.as_root(line, "node1"))]
 
 
 KINDS = [
@@ -150,6 +179,9 @@ KINDS = [
     small_host,
     reboot,
     outage_during_a_deadline,
+    small_disk,
+    suspension,
+    intermittent_abort,
 ]
 
 

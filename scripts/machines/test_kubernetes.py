@@ -126,6 +126,21 @@ class Kubernetes(common.Machines):
         self.add_claim("kept", "ReadWriteOnce")
         self.cluster.run(f"kubectl delete {self.detach_a_sweep('--volume kept')}")
         self.fetch_the_finished_runs()
+        self.assertIn("the first pod was deleted", self.cluster.read("log"))
+
+    @long_tier
+    def test_finished_runs_on_a_volume_outlive_the_jobs(self):
+        self.add_volume("left", "ReadWriteOnce")
+        self.add_claim("left", "ReadWriteOnce")
+        self.detach_a_sweep("--volume left")
+        self.cluster.run("kubectl delete jobs --all --cascade=foreground")
+        self.fetch_the_finished_runs()
+
+    def test_runs_belong_to_the_cluster_that_an_option_names(self):
+        self.cluster.write("real.toml", 'app = "step.lua"\nengine = "run"\nseeds = "1"\n')
+        sweep = "splay experiment run real.toml --on 'kubernetes:--pods 1 --image plain:1 --cpu 100m"
+        self.cluster.run(f"{sweep}'; kubectl config set-cluster second --server=https://node2:1")
+        self.assertIn("server=https://node2:1", self.cluster.run(f"{sweep} --cluster second' --dry-run"))
 
     @long_tier
     def test_pods_wait_for_a_full_quota(self):

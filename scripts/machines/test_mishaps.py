@@ -21,21 +21,32 @@ from cluster import Cluster
 from tiers import load_tests  # noqa: F401
 
 # Between them, these seeds draw every kind of mishap.
-SEEDS = os.environ.get("SPLAY_MISHAP_SEEDS", "4 108 193").split()
+SEEDS = os.environ.get("SPLAY_MISHAP_SEEDS", "1 8 11 113").split()
 CONCURRENT_SEEDS = 5
 TIMEOUT_SECONDS = 480
 
 LEVELS, PLANTED, FILE_BYTES = range(1, 6), 3, 40_000
 
 # Node 1 writes to a register, and then has the others read it. At one level, node 3 returns a stale value.
-# The reads have a deadline, which only a mishap can make them miss, and each node needs some memory to finish.
+# The reads have a deadline, which only a mishap can make them miss, and each node needs memory and disk space to finish.
 PROGRAM = f"""
 require "splay.base"
 local check, measure, rpc = require "splay.check", require "splay.measure", require "splay.rpc"
 local level, history = tonumber(arg[1]:match("%d+")), check.history("the register", "register")
+local function sleep()
+  local began = misc.time()
+  events.sleep(1)
+  measure("overslept", misc.time() - began > 2.8 and 1 or 0)
+end
 local function finish()
   local state, bytes = 10 * level + job.position, {{}}
-  measure("value", state)
+  local scratch, megabyte, refused = io.open("scratch", "w"), ("x"):rep(1e6), 0
+  for _ = 1, 20 do
+    if not (scratch and scratch:write(megabyte)) then refused = refused + 1 end
+  end
+  if scratch then scratch:close() end
+  os.remove("scratch")
+  measure("value", state + refused)
   assert(#("x"):rep(4e6 + state) > 4e6)
   for index = 1, {FILE_BYTES} do
     state = state * 16807 % 2147483647
@@ -44,7 +55,7 @@ local function finish()
   local file = assert(io.open("results/data", "w"))
   file:write(table.concat(bytes))
   file:close()
-  events.sleep(1)
+  sleep()
   events.exit()
 end
 function read(value)
@@ -56,7 +67,7 @@ events.run(function()
   if job.position > 1 then return end
   for _, value in ipairs {{ "old", "new" }} do
     history:invoke("write", value):ok()
-    events.sleep(1)
+    sleep()
   end
   local have_read = false
   check.eventually("the others have read", function() return have_read end, 6)
@@ -113,15 +124,17 @@ class Mishaps(unittest.TestCase):
             cluster.write("night.lua", PROGRAM)
             cluster.write("night.toml", SWEEP)
             cluster.run(START)
-            statuses = self.follow_through(cluster, mishaps.draw(seed), log)
-            repeated = self.check_results(cluster)
+            steps = mishaps.draw(seed)
+            aborts = sum(step.text == mishaps.ABORT for step in steps)
+            statuses = self.follow_through(cluster, steps, aborts, log)
+            repeated = self.check_results(cluster, aborts)
             print(f"seed {seed}: follow exited with {statuses}; {repeated}", flush=True)
         except AssertionError as error:
             raise AssertionError("\n".join([*log, cluster.read("log")])) from error
         finally:
             cluster.stop()
 
-    def follow_through(self, cluster: Cluster, steps: list[mishaps.Step], log: list[str]) -> list[int]:
+    def follow_through(self, cluster: Cluster, steps: list[mishaps.Step], aborts: int, log: list[str]) -> list[int]:
         """Applies the steps, and follows the sweep to its end. Returns the exit status of each attempt."""
         results = cluster.root_of("node1") / mishaps.RESULTS
         begun, finished, statuses = time.monotonic(), set(), []
@@ -132,7 +145,10 @@ class Mishaps(unittest.TestCase):
             finished |= finished_runs(results, f"detached-*/*/{STORE}")
             if steps and steps[0].seconds <= time.monotonic() - begun:
                 log.append(f"at {steps[0].seconds:.1f} s, {steps[0].text}")
-                steps.pop(0).apply(cluster)
+                step = steps.pop(0)
+                step.apply(cluster)
+                if step.text == mishaps.ABORT:
+                    begun = time.monotonic()
             if not cluster.read("status"):
                 continue
             status, output = int(cluster.read("status")), cluster.read("log")
@@ -143,7 +159,7 @@ class Mishaps(unittest.TestCase):
             statuses.append(status)
             if status in (0, 1):
                 self.assertEqual(status, 1, "the planted violation must fail the sweep")
-                self.assertIn(f"all checks held in {len(LEVELS) - 1} of {len(LEVELS)} runs", output)
+                self.assertIn(f"all checks held in {len(LEVELS) - 1 - aborts} of {len(LEVELS)} runs", output)
                 self.assertTrue(finished)
                 self.assertLessEqual(finished, finished_runs(cluster.study, STORE))
                 return statuses
@@ -161,29 +177,33 @@ class Mishaps(unittest.TestCase):
                 assert retry, "no command is suggested"
                 cluster.start(retry[1])
 
-    def check_results(self, cluster: Cluster) -> list[str]:
+    def check_results(self, cluster: Cluster, aborts: int) -> list[str]:
         """Returns the troubles of the runs that were repeated."""
 
         def rows(name: str) -> list[dict[str, str]]:
             return list(csv.DictReader(cluster.read(f"{STORE}/{name}").splitlines()))
 
-        register = [row for row in rows("checks.csv") if row["check"] == "the register"]
+        aborted = [int(row["level"]) for row in rows("runs.csv") if "signal 6" in row["reason"]]
+        self.assertEqual(len(aborted), aborts)
+        levels = [level for level in LEVELS if level not in aborted]
+        register = [row for row in rows("checks.csv") if row["check"] == "the register" and int(row["level"]) in levels]
         verdicts = [(int(row["level"]), int(row["held"]), int(row["violated"])) for row in register]
         self.assertEqual(sum(int(row["violated"]) for row in rows("checks.csv")), 1)
-        self.assertEqual(verdicts, [(level, level != PLANTED, level == PLANTED) for level in LEVELS])
+        self.assertEqual(verdicts, [(level, level != PLANTED, level == PLANTED) for level in levels])
         table = {int(row["level"]): float(row["value"]) for row in rows("runs.csv") if row["status"] == "0"}
-        self.assertEqual(table, {level: 10 * level + 2 for level in LEVELS if level != PLANTED})
+        self.assertEqual(table, {level: 10 * level + 2 for level in levels if level != PLANTED})
         repeated = [row["run.trouble"] for row in rows("runs.csv") if "repeated because" in row["run.trouble"]]
         for trouble in repeated:
             self.assertRegex(trouble, "node[123]|the controller")
         for folder in cluster.study.glob(f"{STORE}/runs/*"):
             run = json.loads((folder / "run.json").read_text())
-            if (level := int(run["levels"]["level"])) == PLANTED:
+            if (level := int(run["levels"]["level"])) in [PLANTED, *aborted]:
                 continue
             self.assertEqual(run["hosts"], mishaps.NODES)
             hosts = json.loads((folder / "hosts.json").read_text())
             self.assertEqual([host["machine"] for host in hosts], mishaps.NODES)
             self.assertEqual(run["figures"]["value.count"], 3)
+            self.assertEqual(run["figures"]["overslept"], 0)
             # The program sleeps for 3 s, and the job has a time limit.
             self.assertTrue(2.9 < run["figures"]["duration"] < 120, run["figures"])
             for position in (1, 2, 3):

@@ -76,6 +76,24 @@ class Slurm(common.Machines):
         self.assertIn("0 of them missing", self.cluster.run(f"{sweep} slurm:--nodes=1"))
         self.assertIn(", 1 to do", self.cluster.run(f"salloc -N 3 {sweep} slurm"))
 
+    def test_runs_belong_to_the_partition_that_their_command_reads(self):
+        self.cluster.write("real.toml", 'app = "step.lua"\nengine = "run"\nseeds = "1"\n')
+        sweep = "splay experiment run real.toml --on"
+        self.assertIn("granted partition=test", self.cluster.run(f"SBATCH_PARTITION=other {sweep} slurm:-N1"))
+        self.assertIn("0 of them missing", self.cluster.run(f"{sweep} 'slurm:-N 1 --mail-type NONE'"))
+        detached = f"SALLOC_PARTITION=test SBATCH_PARTITION=other {sweep} slurm:-N1 --detach; splay follow"
+        self.assertRegex(self.cluster.run(detached), "(?s), 1 to do.*granted partition=other")
+        self.assertIn("0 of them missing", self.cluster.run(f"{sweep} 'slurm:-N 1 -p other'"))
+
+    def test_runs_belong_to_the_features_of_their_allocation(self):
+        self.cluster.write("real.toml", 'app = "step.lua"\nengine = "run"\nseeds = "1"\n')
+        sweep = "splay experiment run real.toml --on"
+        self.assertIn("features=old", self.cluster.run(f"salloc -C old {sweep} slurm"))
+        output = self.cluster.run(f"salloc -C new {sweep} slurm --detach; splay follow")
+        self.assertRegex(output, "(?s), 1 to do.*granted partition=test features=new")
+        output = self.cluster.run(f"SALLOC_CONSTRAINT=old {sweep} slurm:-N1")
+        self.assertRegex(output, "(?s)0 of them missing.*features=old")
+
     def test_a_new_allocation_inherits_no_memory_request(self):
         run = "splay run step.lua -n 1 --on 'slurm:-N 1 --mem-per-cpu=100'"
         self.cluster.run(f"salloc --mem=500 {run}; salloc --mem=500 {run} --detach; splay follow")

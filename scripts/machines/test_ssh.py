@@ -81,10 +81,28 @@ class Ssh(common.Machines):
         self.assertIn("1 of 2 machines", self.cluster.run("splay hunt raft -n 3 --seeds 2 --on ssh:node1,nowhere"))
         self.assert_nothing_remains()
 
+    def test_runs_belong_to_the_host_that_a_name_resolves_to(self):
+        self.cluster.write("real.toml", 'app = "step.lua"\nengine = "run"\nseeds = "1"\n')
+
+        def sweep(host, names):
+            self.cluster.write("config", f"Port 23022\nLogLevel ERROR\nHost lab\n HostName {host}\n")
+            return self.cluster.run(f"SPLAY_SSH='ssh -F config' splay experiment run real.toml --on ssh:{names}")
+
+        self.assertRegex(sweep("node1", "lab,10.77.0.11"), "(?s)the same machine as lab.*on 1 machine,")
+        self.assertRegex(sweep("node2", "lab"), r"(?s), 1 to do.*measured on ssh:lab #2 .*10\.77\.0\.12")
+        for host, names in [("node1", "lab"), ("node2", "lab"), ("node3", "node2")]:
+            self.assertIn("0 of them missing", sweep(host, names))
+
+    def test_relative_xdg_folders_are_ignored(self):
+        self.cluster.write("login", 'exec ssh "$1" "XDG_STATE_HOME=state XDG_CACHE_HOME=cache $2"')
+        variables = "SPLAY_SSH='sh /tmp/study/login' XDG_STATE_HOME=state"
+        self.assertNotIn("warning", self.cluster.run(f"{variables} splay run step.lua -n 1 --on ssh:node1 --detach"))
+        self.cluster.run("splay follow; [ ! -e state ]; ssh node1 '[ ! -e cache ] && [ ! -e state ]'")
+
     def test_many_logins_through_one_jump_host(self):
         # The delay stands for a distant jump host, at which logins overlap.
         self.cluster.write("far", "exec 3<>/dev/tcp/node1/23022; sleep 0.5; cat <&3 & cat >&3; kill $!")
-        hosts = "Host far\n ProxyCommand bash far\nHost inner*\n HostName node2\n ProxyJump far\n"
+        hosts = "Host far\n ProxyCommand bash far\nHost 127.*\n HostKeyAlias node1\n ProxyJump far\n"
         self.cluster.write("config", "Port 23022\nKexAlgorithms curve25519-sha256\nLogLevel ERROR\n" + hosts)
         self.cluster.write("one.toml", 'app = "step.lua"\nseeds = "1"\n')
         clients = ["ssh"]
@@ -93,7 +111,7 @@ class Ssh(common.Machines):
                 shutil.copytree(f"{current}/{name}", self.cluster.folder / "openssh" / name, symlinks=True)
             clients.append("/mnt/openssh/bin/ssh")
         for client in clients:
-            sweep = "splay experiment run one.toml --on ssh:$(seq -s, -f inner%g 24)"
+            sweep = "splay experiment run one.toml --on ssh:$(seq -s, -f 127.0.0.%g 24)"
             self.assertIn("on 24 machines", self.cluster.run(f"rm -rf runs; SPLAY_SSH='{client} -F config' {sweep}"))
 
     def test_a_sweep_waits_for_its_only_machine(self):

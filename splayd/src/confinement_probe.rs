@@ -60,8 +60,9 @@ pub fn main(folder: &Path, port: u16, user: Option<(u32, u32)>) -> io::Result<()
     print("bind-own-port", TcpListener::bind(("127.0.0.1", port)).is_ok())?;
     print("bind-other-port", TcpListener::bind(("127.0.0.1", port + 1)).is_ok())?;
     print("udp", UdpSocket::bind(("127.0.0.1", port)).is_ok())?;
-    let mut memory: Vec<u8> = Vec::new();
-    print("much-memory", memory.try_reserve_exact(512 << 20).is_ok())?;
+    // SAFETY: the block is never used. Rust's allocator would end the process instead of failing.
+    let memory = std::hint::black_box(unsafe { libc::malloc(512 << 20) });
+    print("much-memory", !memory.is_null())?;
     let many: Vec<_> = (0..100).map_while(|_| fs::File::open(files.join("a")).ok()).collect();
     print("many-descriptors", many.len() == 100)?;
     drop(many);

@@ -84,6 +84,7 @@ fn describe_splayd(config: &Config) -> SplaydInfo {
         faults: 2,
         cores: 1,
         seeding: Seeding::default().into(),
+        more_seats: 1,
         ephemeral: 0,
     }
 }

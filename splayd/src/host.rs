@@ -8,6 +8,7 @@ mod job;
 mod ledger;
 mod recovery;
 mod results;
+mod seats;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -241,7 +242,7 @@ impl JobHost {
             }
             match kind {
                 JobdEventKind::Message(message) => host.handle_jobd_message(&id, job, message),
-                JobdEventKind::Exited(how) => host.jobd_exited(&id, job, &how),
+                JobdEventKind::Exited(exit) => host.jobd_exited(&id, job, &exit),
             }
         });
         self.publish_hosted_jobs();
@@ -388,13 +389,6 @@ impl JobHost {
             job.ledger.job_done(sequence);
             self.report(local_us(), Event::Done(splay_protocol::session::JobReady { job: id.to_owned() }));
             self.release_seats(job);
-        }
-    }
-
-    /// Frees the seats and ports of a job.
-    fn release_seats(&mut self, job: &mut LocalJob) {
-        for port in std::mem::take(&mut job.seats).into_values() {
-            self.ports.release(port);
         }
     }
 

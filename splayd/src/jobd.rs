@@ -3,6 +3,7 @@
 //! connection to the controller.
 
 mod faults;
+mod file_hooks;
 mod histories;
 mod links;
 mod log_buffer;

@@ -16,6 +16,10 @@ const MAX_WAITING_ORDERS: usize = 1 << 18;
 /// Lines of jobd's standard error that splayd logs.
 const MAX_ERROR_LINES: usize = 200;
 
+/// Characters of a crashed jobd's last message that its user gets, and the time for which splayd waits for that message.
+const MAX_MESSAGE_LENGTH: usize = 300;
+const MESSAGE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(1);
+
 /// Event of a jobd process.
 #[derive(Debug)]
 pub struct JobdEvent {
@@ -29,8 +33,14 @@ pub struct JobdEvent {
 #[derive(Debug)]
 pub enum JobdEventKind {
     Message(FromJobd),
-    /// The process has ended; the text says how.
-    Exited(String),
+    Exited(JobdExit),
+}
+
+#[derive(Debug)]
+pub struct JobdExit {
+    pub how: String,
+    /// The process has caused its own end, for example through an assertion in a C module. `how` then ends with its last message.
+    pub is_crash: bool,
 }
 
 /// Signals that splayd sends to jobd.
@@ -80,8 +90,8 @@ impl JobdProcess {
         let stderr = child.stderr.take().expect("it is piped");
         tokio::spawn(write_orders(stdin, to_write));
         let job = job.to_owned();
-        tokio::spawn(log_errors(job.clone(), BufReader::new(stderr)));
-        tokio::spawn(forward_messages(child, stdout, to_send, job, generation, events));
+        let last_error = tokio::spawn(log_errors(job.clone(), BufReader::new(stderr)));
+        tokio::spawn(forward_messages(child, stdout, last_error, to_send, job, generation, events));
         Ok(JobdProcess { generation, pid, orders: Some(orders), signals })
     }
 
@@ -117,21 +127,24 @@ async fn write_orders(mut stdin: ChildStdin, mut orders: mpsc::Receiver<ToJobd>)
     }
 }
 
-async fn log_errors(job: String, mut lines: BufReader<tokio::process::ChildStderr>) {
+/// Returns the last line.
+async fn log_errors(job: String, mut lines: BufReader<tokio::process::ChildStderr>) -> Option<String> {
     let mut count = 0;
     let mut line = Vec::new();
+    let mut last = None;
     loop {
         line.clear();
         // The limit cuts a line without an end.
         match (&mut lines).take(8192).read_until(b'\n', &mut line).await {
-            Ok(0) | Err(_) => return,
+            Ok(0) | Err(_) => return last,
             Ok(_) => {}
         }
+        let text = String::from_utf8_lossy(&line);
         count += 1;
         if count <= MAX_ERROR_LINES {
-            let text = String::from_utf8_lossy(&line);
             tracing::warn!(job, "jobd: {}", text.trim_end().escape_debug());
         }
+        last = Some(text.chars().filter(|letter| !letter.is_control()).take(MAX_MESSAGE_LENGTH).collect());
     }
 }
 
@@ -139,6 +152,7 @@ async fn log_errors(job: String, mut lines: BufReader<tokio::process::ChildStder
 async fn forward_messages(
     mut child: Child,
     mut stdout: ChildStdout,
+    last_error: tokio::task::JoinHandle<Option<String>>,
     mut signals: mpsc::Receiver<Signal>,
     job: String,
     generation: u64,
@@ -178,12 +192,16 @@ async fn forward_messages(
             }
         }
     };
-    let how = match (broken, status) {
+    let is_crash = status.as_ref().is_ok_and(|status| splay_drivers::system::signals::is_crash(*status));
+    let mut how = match (broken, status) {
         (Some(broken), _) => format!("it broke the pipe protocol: {broken}"),
         (None, Ok(status)) => describe(status),
         (None, Err(error)) => error.to_string(),
     };
-    report(JobdEventKind::Exited(how)).await;
+    if is_crash && let Ok(Ok(Some(message))) = tokio::time::timeout(MESSAGE_TIMEOUT, last_error).await {
+        how += &format!(": {message}");
+    }
+    report(JobdEventKind::Exited(JobdExit { how, is_crash })).await;
 }
 
 async fn read_message(stdout: &mut ChildStdout) -> std::io::Result<Option<FromJobd>> {

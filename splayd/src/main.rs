@@ -30,6 +30,7 @@ use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use splay_lualib as _;
 use splay_protocol::join::{JoinToken, JoinTokenError};
+use splay_runtime::memory::Allocator;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::prelude::*;
 
@@ -37,6 +38,10 @@ use crate::check::{CheckReport, Workload};
 use crate::config::{Config, ConfigError, ConfigOptions};
 use crate::daemon::DaemonError;
 use crate::facts::{KernelFolders, MachineFacts};
+
+/// Without it, a jobd that is refused memory would abort, which counts as a crash of its program.
+#[global_allocator]
+static ALLOCATOR: Allocator<std::alloc::System> = Allocator(std::alloc::System);
 
 /// The configuration file, an option or the join token is wrong.
 const STATUS_CONFIGURATION: u8 = 3;

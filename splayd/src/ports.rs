@@ -30,6 +30,14 @@ impl PortAllocator {
         self.reserved.remove(&first);
     }
 
+    pub fn total(&self) -> usize {
+        usize::from(self.last - self.first) + 1
+    }
+
+    pub fn unreserved(&self) -> usize {
+        self.total() - self.reserved.values().map(|count| usize::from(*count)).sum::<usize>()
+    }
+
     fn reserve_if(&mut self, count: u16, free: impl Fn(u16) -> bool) -> Option<u16> {
         let count = count.max(1);
         let length = u32::from(self.last - self.first) + 1;

@@ -99,3 +99,24 @@ async fn a_library_for_another_platform_is_reported() {
     let expected = "native library `tiny.math` is built for another platform (ELF machine 8, here ";
     assert!(lines.iter().any(|line| line.contains(expected)), "{lines:#?}");
 }
+
+#[tokio::test]
+async fn a_library_that_is_larger_than_the_disk_limit_is_still_copied_for_each_instance() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut bytes = library(folder.path());
+    bytes.resize(1_500_000, 0);
+    let mut controller = FakeController::new().await;
+    let config = format!("ports = \"32560-32579\"\nnative_libraries = [\"{}\"]\n", sha256(&bytes));
+    let _splayd = SplaydProcess::start(folder.path(), &config, Some(&controller.token()));
+    let mut session = controller.welcome().await;
+    let mut order = job("j1", 2, APP);
+    order.limits.max_disk_bytes = 1_000_000;
+    let (path, native) = ("tiny.math.so".into(), Some("tiny.math".to_owned()));
+    order.files.push(ShippedFile { path, sha256: sha256(&bytes), bytes: bytes.len() as u64, native });
+    controller.more_files.push(FilePart { sha256: sha256(&bytes), offset: 0, data: ByteBuf::from(bytes) });
+    controller.start(&mut session, &order, APP, Duration::ZERO).await;
+    controller.done(&mut session, "j1").await;
+    let lines = controller.lines();
+    let count = |wanted| lines.iter().filter(|(_, _, text)| text.contains(wanted)).count();
+    assert_eq!((count("twice 21 is 42"), count("share the variables")), (2, 0), "{lines:#?}");
+}

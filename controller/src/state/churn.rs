@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use splay_model::ListType;
 use splay_model::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, NodeAction};
-use splay_protocol::api::{EXTRA_STEP_BITS, InstanceState, JobState};
+use splay_protocol::api::{CHURN_NOT_KEPT, EXTRA_STEP_BITS, InstanceState, JobState};
 use splay_protocol::session::{Action as StepAction, Agenda, AgendaStep, JobRef, StopOrder, ToSplayd};
 
 use super::wording::counted;
@@ -92,6 +92,13 @@ pub(super) fn live_positions(job: &Job, replay: &ChurnProgress) -> Vec<u32> {
         up.truncate(size);
     }
     up
+}
+
+/// True if a position without a seat is live according to the schedule, or will be.
+fn needs_vacant_positions(job: &Job) -> bool {
+    let Some(replay) = &job.churn else { return false };
+    let later = replay.schedule().events()[replay.processed()..].iter().map(|event| event.node);
+    replay.live_nodes().into_iter().chain(later).any(|position| job.seat(position).is_none())
 }
 
 impl State {
@@ -241,9 +248,13 @@ impl State {
             let online = known.is_some_and(|splayd| splayd.state == SplaydState::Online);
             let free = host.seats.iter().filter(|(_, seat)| seat.position == 0);
             if online && host.phase >= HostPhase::Deployed {
-                spares.extend(
-                    free.filter(|(_, seat)| seat.port > 0).map(|(number, _)| (*number, splayd.clone())),
-                )
+                for (number, seat) in free {
+                    if seat.is_requested() {
+                        coming += 1;
+                    } else {
+                        spares.push((*number, splayd.clone()));
+                    }
+                }
             } else {
                 coming += free.count()
             }
@@ -325,10 +336,13 @@ impl State {
     fn report_unseated(&mut self, now: Micros, id: &str, count: usize) {
         let job = self.jobs.get_mut(id).expect("looked up by the caller");
         if count > std::mem::replace(&mut job.unseated, count) {
-            let text = format!(
-                "no seat for {}: the spares are used up (`--factor`), and no further splayd has room",
+            let mut text = format!(
+                "no seat for {}: the spares are used up (`--factor`), and no splayd has room",
                 counted(count as u32, "instance")
             );
+            if needs_vacant_positions(job) {
+                text = format!("{CHURN_NOT_KEPT}: {text}");
+            }
             self.add_event(now, id, JobEventKind::Note { text });
         }
     }

@@ -115,11 +115,14 @@ impl State {
             .same_nodes_as
             .as_ref()
             .map(|_| job.spec.earlier.iter().flatten().cloned().collect());
-        // A jobd that has started the job cannot take more seats.
-        let started = job.progress.start_at_us.is_some();
-        let busy = job.active_hosts().filter(|(_, host)| started && host.phase >= HostPhase::Listed);
-        let busy = busy.map(|(splayd, _)| splayd).chain(State::unreliable_splayds(job));
-        let excluded = job.progress.excluded.iter().chain(busy).cloned().collect();
+        let mut excluded = job.progress.excluded.clone();
+        excluded.extend(State::unreliable_splayds(job).cloned());
+        for (splayd, host) in job.active_hosts() {
+            let has_started = job.progress.start_at_us.is_some() && host.phase >= HostPhase::Listed;
+            if has_started && !self.gives_more_seats(id, splayd) {
+                excluded.insert(splayd.clone());
+            }
+        }
         // A new controller does not know since when the others have been offline.
         let known = now.saturating_sub(self.began) > RETURN_TIME;
         place(PlacementRequest {
@@ -134,6 +137,12 @@ impl State {
             exclusive: self.exclusive_limits(job),
             gone_before: if known { now - RETURN_TIME } else { 0 },
         })
+    }
+
+    /// True if a job has started, and can still get more seats on a splayd that runs it. Releases up to 0.7.0 give none.
+    pub(super) fn gives_more_seats(&self, id: &str, splayd: &str) -> bool {
+        self.jobs.get(id).is_some_and(|job| job.progress.start_at_us.is_some() && job.churn.is_some())
+            && self.splayds.get(splayd).is_some_and(|known| known.record.info.more_seats == 1)
     }
 
     /// Requests one seat for each time that a splayd is named.
@@ -233,6 +242,18 @@ impl State {
             self.add_event(now, id, JobEventKind::Note { text });
         }
         self.send(splayd, ToSplayd::Deploy(order));
+    }
+
+    /// Gives up the further seats that a running job has requested on one of its splayds. Its instances there carry on.
+    pub(super) fn cancel_requested_seats(&mut self, now: Micros, id: &str, splayd: &str, why: &str) {
+        let job = self.jobs.get_mut(id).expect("looked up by the caller");
+        let host = job.hosts.get_mut(splayd).expect("looked up by the caller");
+        let cancelled = host.seats.extract_if(.., |_, seat| seat.is_requested()).count();
+        job.progress.excluded.insert(splayd.to_owned());
+        self.changed.progress.insert(id.to_owned());
+        self.changed.hosts.insert((id.to_owned(), splayd.to_owned()));
+        self.add_event(now, id, JobEventKind::Note { text: format!("{}: {why}", self.splayd_name(splayd)) });
+        self.free_seats(now, splayd, cancelled as u32);
     }
 
     /// Removes a splayd from a job, because it refused or did not answer in time.

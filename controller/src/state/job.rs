@@ -336,7 +336,19 @@ pub struct Seat {
     pub current_usage: Option<UsageTotals>,
 }
 
+impl Host {
+    /// True if the splayd runs the job, and hasn't yet answered a request for more seats.
+    pub fn awaits_more_seats(&self) -> bool {
+        self.phase >= HostPhase::Listed && self.seats.values().any(Seat::is_requested)
+    }
+}
+
 impl Seat {
+    /// True if the splayd hasn't reserved it yet.
+    pub fn is_requested(&self) -> bool {
+        self.port == 0 && self.position == 0
+    }
+
     /// True if its instance has ended and counts as failed: for its end, or because threads of it died of an error.
     pub fn has_failed(&self, job: JobState) -> bool {
         // The controller stops instances only with their job. Otherwise their splayd did, because it ended.

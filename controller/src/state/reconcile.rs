@@ -109,7 +109,11 @@ impl State {
                     if there.phase == Phase::Ended && last_report > 0 {
                         gone.insert(id.clone(), "its reports about the end of the job are missing");
                     }
+                    let awaits_more_seats = host.awaits_more_seats();
                     self.resend_orders(id, splayd, phase, there);
+                    if awaits_more_seats && there.phase < Phase::Ended {
+                        self.send_deploy(now, id, splayd);
+                    }
                 }
             }
         }

@@ -96,9 +96,11 @@ impl State {
     fn apply_report(&mut self, now: Micros, splayd: &str, report: Report) {
         let at = report.at_us;
         let id = report.event.job().to_owned();
+        let gives_more_seats = self.gives_more_seats(&id, splayd);
         // A splayd can only report about its own part of a job.
         let Some(host) = self.jobs.get_mut(&id).and_then(|job| job.hosts.get_mut(splayd)) else { return };
         let holds = host.phase.holds();
+        let can_only_refuse_more_seats = gives_more_seats && host.phase >= HostPhase::Listed;
         match report.event {
             SplaydEvent::Logs(batch) => {
                 self.received_lines += u64::from(batch.lines);
@@ -130,6 +132,9 @@ impl State {
                 if host.phase == HostPhase::Ordered && host.seats.values().all(|seat| seat.port > 0) {
                     host.phase = HostPhase::Deployed;
                 }
+            }
+            SplaydEvent::DeployRefused(event) if can_only_refuse_more_seats => {
+                self.cancel_requested_seats(now, &id, splayd, &event.reason);
             }
             SplaydEvent::DeployRefused(event)
                 if host.seats.values().any(|seat| seat.started_us.is_some()) =>

@@ -588,9 +588,6 @@ fn the_history_says_once_that_an_instance_has_no_seat() {
     sim.apply(Input::Revoke("s1".into()));
     sim.sleep(30.0);
     let notes = sim.notes();
-    assert_eq!(
-        notes.iter().filter(|text| text.starts_with("no seat for 1 instance:")).count(),
-        1,
-        "{notes:?}"
-    );
+    let flaw = format!("{}: no seat for 1 instance:", splay_protocol::api::CHURN_NOT_KEPT);
+    assert_eq!(notes.iter().filter(|text| text.starts_with(&flaw)).count(), 1, "{notes:?}");
 }

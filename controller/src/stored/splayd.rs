@@ -48,6 +48,8 @@ pub struct StoredSplaydInfo {
     #[serde(skip_serializing_if = "is_zero")]
     cores: u8,
     #[serde(skip_serializing_if = "is_zero")]
+    more_seats: u8,
+    #[serde(skip_serializing_if = "is_zero")]
     ephemeral: u8,
 }
 

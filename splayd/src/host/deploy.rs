@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use serde_bytes::ByteBuf;
+use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::quantity::size_text;
 use splay_protocol::session::{
     DeployRefused, Deployed, Ending, Event, FilePart, InstanceEnded, InstanceStarted, JobOrder, JobReady,
@@ -23,10 +24,9 @@ use super::job::LocalJob;
 use super::ledger::{Ledger, end_without_usage};
 use super::{JobHost, awaited_files, results};
 use crate::clock::local_us;
-use crate::confine;
 use crate::file_cache::{self, PartResult};
 use crate::gateway::EtcdGateway;
-use crate::jobd_process::JobdProcess;
+use crate::jobd_process::{JobdExit, JobdProcess};
 use crate::pipe::{ClockCorrection, EndReport, FromJobd, JobSetup, LogBlock, ToJobd};
 use crate::ports::ephemeral_ports;
 
@@ -55,13 +55,9 @@ impl JobHost {
             Some(mut job) => {
                 let more: Vec<Seat> =
                     order.seats.into_iter().filter(|seat| !job.seats.contains_key(&seat.seat)).collect();
-                // A running jobd is confined to the ports that it started with.
-                if !more.is_empty() && job.phase < Phase::Running {
-                    match self.reserve_seats(&mut job, &more) {
-                        Ok(()) => {
-                            job.discard_jobd(Phase::Deployed);
-                            self.report_deployed(&mut job);
-                        }
+                if !more.is_empty() && job.phase < Phase::Ended {
+                    match self.add_seats(&mut job, &more) {
+                        Ok(()) => self.report_deployed(&mut job),
                         Err(reason) => self.refuse_job(&id, reason),
                     }
                 }
@@ -134,39 +130,6 @@ impl JobHost {
         job.missing = self.files.request_missing(&job.order.files);
         self.report_deployed(&mut job);
         Ok(job)
-    }
-
-    /// Reserves all of the seats, or none.
-    fn reserve_seats(&mut self, job: &mut LocalJob, seats: &[Seat]) -> Result<(), String> {
-        let asked = seats.len() as u64;
-        let free = u64::from(self.free_seats()) - (job.seats.len() as u64).min(self.free_seats().into());
-        if asked > free {
-            return Err(format!("{asked} seats requested, {free} free"));
-        }
-        let all = asked + job.seats.len() as u64;
-        let limits = self.config.job;
-        if all > u64::from(limits.max_instances) {
-            return Err(format!("{all} instances of a job requested, {} allowed", limits.max_instances));
-        }
-        let memory = all.saturating_mul(job.order.limits.max_memory_bytes);
-        if memory > limits.max_memory_bytes {
-            return Err(format!(
-                "{memory} bytes of memory for a job requested, {} allowed",
-                limits.max_memory_bytes
-            ));
-        }
-        let mut reserved = Vec::new();
-        for seat in seats {
-            match self.ports.reserve(job.order.limits.ports) {
-                Some(port) => reserved.push((seat.seat, port)),
-                None => {
-                    reserved.into_iter().for_each(|(_, port)| self.ports.release(port));
-                    return Err(format!("no {} consecutive ports are free", job.order.limits.ports));
-                }
-            }
-        }
-        job.seats.extend(reserved);
-        Ok(())
     }
 
     /// Requests the files that a job is missing.
@@ -249,30 +212,20 @@ impl JobHost {
         self.generation += 1;
         job.ledger.jobd_started();
         let jobd = JobdProcess::start(id, self.generation, self.channels.jobd_events.clone())?;
-        let order = &job.order;
         // A new folder each time: an earlier jobd of this job may still run.
         job.instances_folder = job.folder.join("instances").join(self.generation.to_string());
         create_folder(&job.instances_folder)?;
         let instances_folder = job.instances_folder.clone();
         let files = job.folder.join("files");
-        // Reserve seats count too, because an instance can move there.
-        let ports: Vec<u16> = job.seats.values().copied().collect();
-        let workers = worker_count().min(ports.len() as u32);
-        let mut confinement =
-            confine::plan_limits(&self.config, &files, &instances_folder, &order.limits, &ports, workers);
-        if order.private == 1 {
-            confinement.add_gates();
-        }
+        self.reserve_standby_ports(job, nodes.nodes.len());
+        // An instance can move to a spare seat, or to one that the job takes later.
+        let ports: Vec<u16> = job.seats.values().chain(&job.standby_ports).copied().collect();
+        let confinement = self.plan_confinement(job, &ports);
         if let Some((uid, gid)) = confinement.user {
             std::os::unix::fs::chown(&instances_folder, Some(uid), Some(gid))?;
         }
-        if let Some(groups) = &self.groups {
-            let cpu = u64::from(order.limits.cpu_permille) * ports.len() as u64;
-            let confined = groups.confine(id, jobd.pid, &confinement, cpu);
-            if let Err(error) = confined {
-                tracing::warn!(job = id, %error, "jobd has no control group");
-            }
-        }
+        self.limit_group(job, jobd.pid);
+        let order = &job.order;
         if let (Some(access), None) = (&order.etcd, &job.gateway) {
             job.gateway = Some(EtcdGateway::open(self.channels.controller.clone(), access)?);
         }
@@ -450,8 +403,14 @@ impl JobHost {
     /// Reports changes of the clock, and outages, while a job has instances here.
     pub(super) fn report_conditions(&self, job: &mut LocalJob) {
         let Some(conditions) = job.conditions.as_mut().filter(|_| !job.expected.is_empty()) else { return };
+        let changes = conditions.changes(&self.record, &job.order.job, &self.shared.clock());
+        self.add_reports(job, changes);
+    }
+
+    /// Adds splayd's own reports to those of the job's instances.
+    fn add_reports(&self, job: &LocalJob, kinds: Vec<job_reports::ReportKind>) {
         let mut reports = Vec::new();
-        for report in conditions.changes(&self.record, &job.order.job, &self.shared.clock()) {
+        for report in kinds {
             job_reports::push_entry(&mut reports, local_us(), 0, 0, &job_reports::Entry::Report(report));
         }
         if !reports.is_empty() {
@@ -496,8 +455,15 @@ impl JobHost {
     }
 
     /// A jobd process has ended.
-    pub(super) fn jobd_exited(&mut self, id: &str, job: &mut LocalJob, how: &str) {
+    pub(super) fn jobd_exited(&mut self, id: &str, job: &mut LocalJob, exit: &JobdExit) {
+        let how = exit.how.as_str();
         let expected = job.expects_end();
+        if exit.is_crash && !job.expected.is_empty() {
+            let machine = &self.config.name;
+            let departure = Departure::flaw(Cause::Program, format!("the job crashed on {machine}: {how}"));
+            let departure = departure.of_kind(DepartureKind::Crash).on_machine(machine);
+            self.add_reports(job, vec![job_reports::ReportKind::of_departure(departure)]);
+        }
         if !expected {
             tracing::warn!(job = id, how, "jobd lost");
             self.report(
@@ -530,7 +496,7 @@ impl JobHost {
 
 /// Number of workers in a jobd: more than cores, so that an instance that blocks its worker for
 /// good affects few others.
-fn worker_count() -> u32 {
+pub(super) fn worker_count() -> u32 {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     (2 * cores).max(8) as u32
 }

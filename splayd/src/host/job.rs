@@ -58,6 +58,8 @@ pub struct LocalJob {
     pub last_step: u64,
     /// First port of each seat.
     pub seats: BTreeMap<u32, u16>,
+    /// First ports for the seats that it may take while it runs.
+    pub standby_ports: Vec<u16>,
     pub nodes: Option<JobNodes>,
     /// Digests of files that are not cached yet.
     pub missing: BTreeSet<String>,
@@ -111,6 +113,7 @@ impl LocalJob {
             phase: Phase::Deployed,
             last_step: 0,
             seats: BTreeMap::new(),
+            standby_ports: Vec::new(),
             nodes: None,
             missing: BTreeSet::new(),
             damaged_transfers: 0,

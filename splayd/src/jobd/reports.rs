@@ -74,6 +74,7 @@ pub struct ReportWriter {
     /// True while the worker waits for splayd to read. The watchdog ignores it during that time.
     blocked: Arc<AtomicBool>,
     limits: Limits,
+    machine: String,
     /// Number of the instance at each position. The watchdog reads the map, and empties it when it
     /// abandons the worker.
     running: Arc<Mutex<BTreeMap<u32, u64>>>,
@@ -103,6 +104,7 @@ pub struct ReportWriter {
 impl ReportWriter {
     pub fn new(
         limits: &Limits,
+        machine: &str,
         outgoing: Sender<WriterMessage>,
         blocked: Arc<AtomicBool>,
         running: Arc<Mutex<BTreeMap<u32, u64>>>,
@@ -130,6 +132,7 @@ impl ReportWriter {
             outgoing,
             blocked,
             limits: limits.clone(),
+            machine: machine.to_owned(),
         }
     }
 

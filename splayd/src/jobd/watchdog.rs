@@ -13,6 +13,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crossbeam_channel::Sender;
+use splay_drivers::system::stalls;
 use splay_model::message_kind::CountsByKind;
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 use splay_runtime::vm::{ThreadClock, ThreadMoment};
@@ -22,7 +23,7 @@ use super::{JobContext, WriterMessage};
 use crate::clock::local_us;
 use crate::pipe::{EndReport, FromJobd, LimitReport};
 
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const CHECK_INTERVAL: Duration = stalls::TICK_INTERVAL;
 
 /// CPU time that an instance may take to close, beyond its slice.
 const CLOSE_TIME: Duration = Duration::from_secs(2);
@@ -55,6 +56,7 @@ pub fn start(
     let body = move || {
         loop {
             std::thread::sleep(CHECK_INTERVAL);
+            stalls::tick();
             for worker in workers.iter_mut().filter(|worker| !worker.abandoned) {
                 if let Some(position) = blocking_instance(worker, slice) {
                     worker.abandoned = true;

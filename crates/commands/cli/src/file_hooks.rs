@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::{LazyLock, Once};
 
 use libc::{AT_FDCWD, FILE, mode_t};
+use splay_drivers::system::refused_writes;
 use splay_files::{Use, shell, snapshot, uses};
 use splay_reporters::warnings::warn;
 use splay_runtime::c_modules;
@@ -16,6 +17,8 @@ use splay_runtime::host::InstanceMode;
 use splay_runtime::vm::Ctx;
 
 use crate::descriptors::{check_failure, place_descriptor, place_stream};
+
+splay_drivers::hook_stream_writes!();
 
 /// Calls the C library's own function of a name.
 macro_rules! call_original {
@@ -178,6 +181,9 @@ unsafe extern "C" fn splay_fopen(name: *const c_char, mode: *const c_char) -> *m
             name.as_ptr(),
             mode
         );
+        if stream.is_null() {
+            refused_writes::note_last_error();
+        }
         place_stream(stream, mode)
     }
 }

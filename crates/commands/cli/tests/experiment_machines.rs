@@ -111,3 +111,84 @@ fn a_plot_marks_the_faults_of_runs_on_other_machines() {
     with_ssh(&workspace, &["run", "e.toml", "--on", "ssh:a,b"]).ended(0);
     assert!(workspace.read("runs/experiments/e/plot-1.svg").contains(">pause<"));
 }
+
+/// An expression that runs `code` in only the first run that evaluates it.
+fn once(workspace: &Workspace, code: &str) -> String {
+    let marker = workspace.path().join("marker");
+    format!(
+        "(function() local ffi = require 'ffi' \
+           ffi.cdef 'int mkdir(const char *, int); int raise(int); \
+             void __assert_fail(const char *, const char *, int, const char *);' \
+           if ffi.C.mkdir('{}', 448) == 0 then {code} end return 1 end)()",
+        marker.display()
+    )
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn repeats_hide_neither_a_rare_abort_nor_a_rare_runaway() {
+    let abort = "ffi.C.__assert_fail('has_room', 'ring.c', 7, 'put')";
+    let runaway = "local kept = {} for n = 1, 1000 do kept[n] = ('x'):rep(1e7 + n) end";
+    for (code, reason) in [(abort, "Assertion `has_room' failed"), (runaway, "not enough memory")] {
+        let markers = Workspace::new();
+        let workspace = measuring(&once(&markers, code), "engine = 'run'\nseeds = '1-2'");
+        workspace.write("a.profile", SMALL);
+        workspace.write("b.profile", SMALL);
+        let sweep = with_ssh(&workspace, &["run", "e.toml", "--on", "ssh:a,b"]).ended(1);
+        says(&sweep, reason);
+        says(&sweep, "1 run failed");
+    }
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_run_that_was_told_to_end_stays_missing() {
+    let markers = Workspace::new();
+    let workspace =
+        measuring(&once(&markers, "ffi.C.raise(15) events.sleep(9)"), "engine = 'run'\nseeds = '1'");
+    says(&experiment(&workspace, &["run", "e.toml"]).ended(14), "ended the run with a signal");
+    says(&experiment(&workspace, &["run", "e.toml"]).ended(0), "1 to do");
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_suspended_run_is_repeated() {
+    let suspend = "os.execute('mkdir marker && kill -STOP $PPID && sleep 2 && kill -CONT $PPID')";
+    let elapsed =
+        format!("(function() local began = misc.time() {suspend} return misc.time() - began end)()");
+    let workspace = measuring(&elapsed, "engine = 'run'\nseeds = '1'");
+    experiment(&workspace, &["run", "e.toml"]).ended(0);
+    let trouble = &column(&workspace, "run.trouble")[0];
+    assert!(trouble.starts_with("repeated because the machine was suspended or stalled"), "{trouble}");
+    assert!(column(&workspace, "value")[0].parse::<f64>().unwrap() < 2.0);
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn runs_of_release_0_7_0_count_until_a_new_run_says_what_their_name_stands_for() {
+    let workspace = measuring("1", "engine = 'testbed'\nseeds = '1'");
+    let plan = |on: &str, constraint: Option<&str>| {
+        let mut command = workspace.splay(&["experiment", "run", "e.toml", "--dry-run", "--on", on]);
+        command.env("PATH", workspace.path()).envs(constraint.map(|value| ("SALLOC_CONSTRAINT", value)));
+        Outcome::of(command).ended(0)
+    };
+    for name in ["slurm nodes=1", "slurm nodes=2 --mail-type=END"] {
+        inside(&workspace, 1, &format!("SPLAY_MACHINES='{name}' splay experiment run e.toml")).ended(0);
+    }
+    let with_mail = plan("slurm:-N 2 --mail-type=END", None);
+    says(&with_mail, "0 runs are missing");
+    assert!(!with_mail.err.contains("warning"), "{with_mail:#?}");
+    for text in ["0 runs are missing", "may not come from slurm nodes=1 -C new"] {
+        says(&plan("slurm:-N 1", Some("new")), text);
+    }
+
+    for entry in std::fs::read_dir(workspace.path().join("runs/experiments/e/runs")).unwrap() {
+        let path = entry.unwrap().path().join("run.json");
+        let record = std::fs::read_to_string(&path).unwrap();
+        std::fs::write(path, record.replacen('{', r#"{"resolved_machines": "slurm nodes=1 -C old","#, 1))
+            .unwrap();
+    }
+    says(&plan("slurm:-N 1", Some("old")), "0 runs are missing");
+    says(&plan("slurm:-N 1", Some("new")), "1 run is missing");
+    says(&plan("slurm:-N 1", None), "don't count for slurm nodes=1 #2");
+}

@@ -255,3 +255,74 @@ mod long {
         assert_eq!(outcome.out.trim(), "400000", "{outcome:#?}");
     }
 }
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_drained_splayds_instances_take_free_seats_beside_the_running_ones() {
+    let workspace = Workspace::with(
+        "require 'splay.base' assert(require 'socket'.bind('*', job.me.port)) \
+         events.run(function() print('listening') events.sleep(60) end)",
+    );
+    let script = "\
+        id=$(splay submit app.lua --churn six.trace --factor 1 --detach)\n\
+        await() { until [ $(splay logs $id | grep -c listening) = $1 ]; do [ $SECONDS -lt 40 ]; sleep 0.1; done; }\n\
+        await 6\n\
+        splay node splayd-1 --drain\n\
+        await 9\n\
+        splay job $id --json > job.json\n";
+    workspace.write("six.trace", &"0 50\n".repeat(6));
+    inside(&workspace, 2, script).ended(0);
+    let job: serde_json::Value = serde_json::from_str(&workspace.read("job.json")).unwrap();
+    let members = job["members"].as_array().unwrap();
+    assert_eq!(members.iter().filter(|member| member["splayd_name"] == "splayd-2").count(), 6, "{job:#}");
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_job_says_that_its_only_machine_stalled_and_that_its_process_crashed() {
+    let workspace =
+        Workspace::with("require 'splay.base' events.run(function() print('up') events.sleep(2) end)");
+    let script = "\
+        disturb() {\n\
+          rm -rf runs; splay submit app.lua -n 1 --wait --runs runs & job=$!\n\
+          until grep -qs up runs/app/latest/instances/1.log; do sleep 0.05; done\n\
+          jobd=$(pgrep -P $(cat $SPLAY_UP/splayd-1.pid) -f jobd); eval \"$1\"\n\
+          wait $job || echo status $?\n\
+        }\n\
+        disturb 'kill -STOP $jobd; sleep 2; kill -CONT $jobd'\n\
+        disturb 'kill -ABRT $jobd'\n";
+    let outcome = inside(&workspace, 1, script).ended(0);
+    let statuses: Vec<&str> = outcome.out.lines().filter(|line| line.starts_with("status")).collect();
+    assert_eq!(statuses, ["status 16", "status 1"], "{outcome:#?}");
+    for text in ["splayd-1 was suspended or stalled for", "the job crashed on splayd-1: killed by signal 6"] {
+        assert!(outcome.err.contains(text), "{outcome:#?}");
+    }
+}
+
+#[test]
+#[ignore = "full tier: needs other programs, or root"]
+fn every_engine_says_that_the_disk_refused_writes_even_if_the_program_ignores_that() {
+    if !has_namespaces() {
+        return splay_testing::skip("a small disk needs namespaces");
+    }
+    let workspace = Workspace::with(
+        "require 'splay.base' events.run(function() \
+           local file = assert(io.open('data', 'w')) \
+           for _ = 1, arg[1] do file:write(('x'):rep(1e6)) end \
+           file:close() os.remove('data') events.exit() end)",
+    );
+    let script = r#"PATH=$(dirname "$0"):$PATH
+        mkdir small; mount -t tmpfs -o size=30m small small; cd small; export TMPDIR=$PWD
+        for megabytes in 1 40; do
+          for engine in sim run; do splay $engine ../app.lua -n 1 -- $megabytes; echo "status $?"; done
+          splay up -n 1 --exec "splay submit ../app.lua -n 1 --wait -- $megabytes"; echo "status $?"
+        done"#;
+    let mut command = assert_cmd::Command::new("unshare");
+    command.args(["--map-root-user", "--mount", "sh", "-c", script]).arg(programs());
+    command.current_dir(workspace.path()).env("XDG_CONFIG_HOME", workspace.path());
+    command.timeout(Duration::from_secs(120));
+    let outcome = Outcome::of(command).ended(0);
+    let statuses: Vec<&str> = outcome.out.lines().filter_map(|line| line.strip_prefix("status ")).collect();
+    assert_eq!(statuses, ["0", "0", "0", "16", "16", "16"], "{outcome:#?}");
+    assert_eq!(outcome.err.matches("refused some of the program's writes").count(), 3, "{outcome:#?}");
+}

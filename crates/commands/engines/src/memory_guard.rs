@@ -26,7 +26,7 @@ pub fn watch(stop: impl FnOnce() + Send + 'static) -> Result<(), Failure> {
         let (used, left) = (own_memory(), available_memory().min(available_addresses()));
         let reserve = (used / RESERVE_DIVISOR).max(MIN_RESERVE_BYTES.min(used));
         let Some(room) = left.checked_sub(reserve) else {
-            print_reason(used, left);
+            report(used, left);
             return stop();
         };
         std::thread::sleep(
@@ -37,8 +37,9 @@ pub fn watch(stop: impl FnOnce() + Send + 'static) -> Result<(), Failure> {
     thread.spawn(guard).map(drop).map_err(Failure::system("monitor memory use"))
 }
 
-fn print_reason(used: u64, left: u64) {
+fn report(used: u64, left: u64) {
     let limit = getrlimit(Resource::As).current.filter(|_| available_addresses() < available_memory());
+    splay_runtime::memory::record_shortage(Some(limit.unwrap_or(used + left)));
     let of_limit = limit.map_or(String::new(), |bytes| format!(" of {} MB (`ulimit -v`)", bytes / 1_000_000));
     print_status(&format!(
         "not enough memory: the run is using {}, and only {} is left{of_limit}; use fewer instances, or a smaller --list-size",

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use splay_common::failure::Failure;
-use splay_machines::{NetworkArgs, Target};
+use splay_machines::{Identity, NetworkArgs, Target};
 
 use crate::engine::Engine;
 use crate::factor::{Factor, Role, Setting};
@@ -17,7 +17,7 @@ pub trait CommandLine {
     fn version(&self) -> &'static str;
 
     /// Names the machines of the testbed that commands use by default. `None`: nobody is logged in.
-    fn testbed_name(&self) -> Option<String>;
+    fn testbed_identity(&self) -> Option<Identity>;
 
     /// The long options of a command, without their dashes.
     fn options_of(&self, command: &str) -> Vec<String>;

@@ -265,7 +265,14 @@ impl FromStr for Part {
 
 pub fn execute(args: ExperimentArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
     match args.action {
-        Action::Run(args) => run_missing(&args, cli),
+        Action::Run(mut args) => {
+            if let Some(target) = &mut args.options.machines.on
+                && args.detach.is_wanted()
+            {
+                target.expect_detaching();
+            }
+            run_missing(&args, cli)
+        }
         Action::Show(args) => show(
             &Loaded::open(&args.file, &args.selection, args.machines.choice(), cli)?,
             &args.file,

@@ -1,7 +1,7 @@
 //! An experiment with everything that follows from its file: its folder, the programs, the files that options name, and all
 //! runs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
@@ -9,6 +9,7 @@ use splay_common::failure::Failure;
 use splay_common::program_files::{ProgramFiles, data_files_below, read_data, read_file};
 use splay_common::shipped;
 use splay_engines::input::traces;
+use splay_machines::Identity;
 use splay_model::script::Script;
 use splay_model::seed::Seeding;
 
@@ -45,6 +46,8 @@ pub struct Loaded {
     pub planned: Vec<PlannedRun>,
     pub seeding: Seeding,
     pub machines: Machines,
+    /// For a command that executes runs: what the names of the machines stand for.
+    pub identities: BTreeMap<Engine, Identity>,
     pub inputs: Vec<Input>,
     pub cli: &'static dyn CommandLine,
 }
@@ -105,6 +108,7 @@ impl Loaded {
             experiment.plots.iter().flat_map(Plot::factors).map(str::to_owned).collect();
         let mut protocol = Loaded::of(experiment, Store::new(&args.runs, &variant.folder(&name)), self.cli)?;
         protocol.plan(self.seeding, &self.machines);
+        protocol.identities.clone_from(&self.identities);
         let place =
             |run: &PlannedRun| varied.iter().map(|name| run.levels.get(name).cloned()).collect::<Vec<_>>();
         let places: BTreeSet<_> = self.planned.iter().map(place).collect();
@@ -139,9 +143,19 @@ impl Loaded {
         };
         store.build = Build::new(cli.version());
         let (programs, seeding) = (program::read_all(&experiment.apps())?, Seeding::default());
-        let (planned, machines) = Default::default();
-        let mut loaded =
-            Loaded { experiment, all_factors, store, programs, planned, seeding, machines, inputs, cli };
+        let (planned, machines, identities) = Default::default();
+        let mut loaded = Loaded {
+            experiment,
+            all_factors,
+            store,
+            programs,
+            planned,
+            seeding,
+            machines,
+            identities,
+            inputs,
+            cli,
+        };
         loaded.planned = loaded.all_runs();
         Ok(loaded)
     }

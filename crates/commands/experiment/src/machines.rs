@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splay_common::failure::Failure;
-use splay_machines::{EarlierName, NetworkArgs, Target};
+use splay_common::failure::{Failure, print_status};
+use splay_machines::{EarlierName, Grant, Identity, NetworkArgs, Target};
 use splay_model::host::{HOSTS_FILE, HostRecord};
 use splay_model::quantity::counted;
 use splay_model::seed::Seeding;
@@ -51,14 +51,14 @@ impl Loaded {
             self.engines().into_iter().filter(|engine| *engine != Engine::Sim).collect();
         let (wanted, takes_unnamed) = match choice {
             Choice::Executing { options, is_part } => {
-                let named = |engine: &Engine| {
-                    let name = self.executing_machines(*engine, options, is_part)?;
-                    Some((*engine, if options.refresh { name } else { self.stored_name(*engine, name) }))
-                };
-                (
-                    engines.iter().filter_map(named).collect(),
-                    options.machines.on.is_none() && !options.refresh && !options.again,
-                )
+                let mut wanted = Machines::new();
+                for &engine in &engines {
+                    if let Some(identity) = self.executing_machines(engine, options, is_part) {
+                        wanted.insert(engine, self.stored_name(engine, &identity, options.refresh));
+                        self.identities.insert(engine, identity);
+                    }
+                }
+                (wanted, options.machines.on.is_none() && !options.refresh && !options.again)
             }
             Choice::Stored(names) => (self.named_machines(&engines, names)?, false),
         };
@@ -78,22 +78,27 @@ impl Loaded {
         Ok(())
     }
 
-    fn executing_machines(&self, engine: Engine, options: &RunOptions, is_part: bool) -> Option<String> {
+    fn executing_machines(&self, engine: Engine, options: &RunOptions, is_part: bool) -> Option<Identity> {
         match (&options.machines.on, engine) {
             (Some(target), Engine::Testbed) => Some(target.identity(&options.network)),
             (Some(target), _) => Some(target.identity(&NetworkArgs::default())),
             (None, Engine::Testbed) => {
                 // If the file names the controller, that is an option of the runs already.
                 let in_file = self.planned.iter().any(|run| run.sets("controller"));
-                let stored = || self.stored_machines(engine).into_iter().next().flatten();
-                if in_file { None } else { self.cli.testbed_name().or_else(stored) }
+                let stored =
+                    || self.stored_machines(engine).into_iter().next().flatten().map(Identity::named);
+                if in_file { None } else { self.cli.testbed_identity().or_else(stored) }
             }
-            (None, _) => (!is_part).then(splay_drivers::system::host::name),
+            (None, _) if is_part => None,
+            (None, _) => Some(Identity::named(splay_drivers::system::host::name())),
         }
     }
 
-    /// The name under which the store already has runs on these machines. Earlier releases used the text of `--on`.
-    fn stored_name(&self, engine: Engine, name: String) -> String {
+    /// The name under which the store keeps the runs on these machines.
+    ///
+    /// A name is only a label. Once a run has recorded what it stood for, it belongs to the requests that resolve in the same way.
+    /// Runs of earlier releases haven't recorded that, so they count for the request to which their release gave that name.
+    fn stored_name(&self, engine: Engine, identity: &Identity, refreshes: bool) -> String {
         let records = self.store.ids().into_iter().filter_map(|id| self.store.record(&id));
         let mut by_name: BTreeMap<String, Vec<RunRecord>> = BTreeMap::new();
         for record in
@@ -101,20 +106,55 @@ impl Loaded {
         {
             by_name.entry(record.machines.clone().unwrap_or_default()).or_default().push(record);
         }
-        by_name.retain(|stored, records| {
-            EarlierName::parse(stored).is_some_and(|earlier| {
-                let nodes = earlier.allocated_nodes().filter(|_| engine == Engine::Testbed);
-                earlier.means(&name)
-                    && nodes.is_none_or(|nodes| records.iter().all(|job| self.could_span(job, nodes)))
-            })
-        });
-        if by_name.is_empty() {
-            return name;
+        let (mut fitting, mut taken) = (BTreeSet::new(), BTreeSet::new());
+        for (stored, records) in &by_name {
+            let accepts = |record: &RunRecord| {
+                Some(identity.accepts(record.resolved_machines.as_deref()?, record.grant.as_ref()))
+            };
+            let answers: Vec<bool> = records.iter().filter_map(accepts).collect();
+            if *stored == identity.name && identity.resolved.is_none() {
+                fitting.insert(stored);
+            } else if answers.contains(&false) {
+                taken.insert(stored);
+            } else if *stored == identity.name
+                || !answers.is_empty()
+                || !refreshes && self.was_name_of(engine, identity, stored, records)
+            {
+                fitting.insert(stored);
+            }
         }
         // Release 0.5.0 started over for each time limit, so there may be several.
-        let usable = self.stored_machines(engine).into_iter().flatten();
-        let usable = usable.filter(|stored| *stored == name || by_name.contains_key(stored));
-        usable.min_by_key(|stored| *stored != name).unwrap_or(name)
+        let usable = self.stored_machines(engine).into_iter().flatten().filter(|name| fitting.contains(name));
+        if let Some(stored) = usable.min_by_key(|stored| *stored != identity.name) {
+            let is_unconfirmed = by_name[&stored].iter().all(|record| record.resolved_machines.is_none());
+            if is_unconfirmed
+                && identity.former_name.as_ref() == Some(&stored)
+                && identity.says_more_than_before()
+            {
+                print_status(&format!(
+                    "warning: counting the runs that release 0.7.0 stored as {stored}, although they may not come from \
+                     {}; --refresh measures them again",
+                    identity.name
+                ));
+            }
+            return stored;
+        }
+        let (mut name, mut number) = (identity.name.clone(), 1);
+        while taken.contains(&name) {
+            number += 1;
+            name = format!("{} #{number}", identity.name);
+        }
+        name
+    }
+
+    /// Whether an earlier release would have stored these runs under this name. Releases up to 0.6.0 used the text of `--on`.
+    fn was_name_of(&self, engine: Engine, identity: &Identity, stored: &str, records: &[RunRecord]) -> bool {
+        let Some(earlier) = EarlierName::parse(stored) else {
+            return identity.former_name.as_deref() == Some(stored);
+        };
+        let nodes = earlier.allocated_nodes().filter(|_| engine == Engine::Testbed);
+        earlier.means(&identity.name)
+            && nodes.is_none_or(|nodes| records.iter().all(|job| self.could_span(job, nodes)))
     }
 
     /// Whether a job has used as many machines as it would on a testbed of this size.
@@ -150,7 +190,8 @@ impl Loaded {
         };
         // Of several matches, the best is the name itself, then what it means right now, and then the latest.
         let targets = names.iter().filter_map(|name| name.parse::<Target>().ok());
-        let present: Vec<String> = targets.map(|target| target.identity(&NetworkArgs::default())).collect();
+        let present: Vec<String> =
+            targets.map(|target| target.identity(&NetworkArgs::default()).name).collect();
         let (mut chosen, mut all) = (Machines::new(), BTreeSet::new());
         for &engine in engines {
             let stored = self.stored_machines(engine);
@@ -215,12 +256,16 @@ impl Loaded {
             let hosts: BTreeSet<&str> =
                 own.iter().flat_map(|record| &record.hosts).map(String::as_str).collect();
             let name = engine.name();
+            let is_unconfirmed = own.iter().any(|record| record.resolved_machines.is_none());
             notes.push(match &first.machines {
-                Some(machines) if EarlierName::parse(machines).is_some() => format!(
+                Some(machines) if is_unconfirmed && EarlierName::parse(machines).is_some() => format!(
                     "warning: the runs with engine = \"{name}\" were measured on {machines}, but releases before 0.7.0 didn't record \
                      which cluster or allocation that was; `splay experiment run --refresh` measures them again"
                 ),
-                Some(machines) => format!("note: the runs with engine = \"{name}\" were measured on {machines}"),
+                Some(machines) => {
+                    let resolved = own.iter().find_map(|record| record.resolved_machines.as_ref());
+                    format!("note: the runs with engine = \"{name}\" were measured on {}", describe(machines, resolved))
+                }
                 None if own.iter().all(|record| !record.hosts.is_empty()) => {
                     format!("note: the runs with engine = \"{name}\" were measured on {}", Vec::from_iter(hosts).join("; "))
                 }
@@ -229,6 +274,7 @@ impl Loaded {
                      ones; `splay experiment run --refresh` measures them again"
                 ),
             });
+            notes.extend(describe_grants(&own));
             let stored = self.stored_machines(engine);
             let others = stored.iter().filter(|other| **other != first.machines);
             let others: Vec<&str> = others.map(|other| other.as_deref().unwrap_or(UNNAMED)).collect();
@@ -240,4 +286,27 @@ impl Loaded {
             }
         }
     }
+}
+
+/// The name of some machines, with what it stands for if that's something else.
+pub fn describe(name: &str, resolved: Option<&String>) -> String {
+    match resolved {
+        Some(resolved) if resolved != name => format!("{name} ({resolved})"),
+        _ => name.to_owned(),
+    }
+}
+
+/// Says what Slurm has given to these runs, and warns if that was another partition than the requested one, or several.
+fn describe_grants(records: &[&RunRecord]) -> Option<String> {
+    let grants: BTreeSet<&Grant> = records.iter().filter_map(|record| record.grant.as_ref()).collect();
+    let first = grants.first()?;
+    let texts: BTreeSet<String> = grants.iter().map(ToString::to_string).collect();
+    let text = Vec::from_iter(texts).join("; ");
+    Some(if grants.iter().any(|grant| grant.partition != first.partition) {
+        format!("warning: the tables and plots mix runs from different Slurm partitions: {text}")
+    } else if grants.iter().any(|grant| !grant.is_as_requested()) {
+        format!("warning: instead of the requested partition, Slurm granted {text}")
+    } else {
+        format!("note: Slurm granted {text}")
+    })
 }

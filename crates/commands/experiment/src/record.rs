@@ -16,7 +16,8 @@ use splay_engines::report::loaded_program::{self, program_hash, sha256};
 use splay_engines::sim::{SIMULATION, SimulationFile};
 use splay_files::staleness::ReadFiles;
 pub use splay_machines::ERRORS;
-use splay_machines::OPENED_FILES;
+use splay_machines::{Identity, OPENED_FILES};
+use splay_model::departure::DepartureKind;
 use splay_reporters::results::read_after_exit;
 use splay_reporters::run_state::first_line;
 use splay_reporters::summary::{SUMMARY, Summary};
@@ -66,6 +67,7 @@ pub struct Finished<'a> {
     pub time: Duration,
     /// The machine of its process.
     pub host: &'a str,
+    pub machines: Option<&'a Identity>,
     /// Why earlier attempts were discarded.
     pub earlier: &'a [Trouble],
     /// What has happened to this one.
@@ -81,7 +83,7 @@ pub fn store_run(
     finished: &Finished<'_>,
     counts: impl Fn() -> bool,
 ) -> Result<RunRecord, Failure> {
-    let Finished { folder, exit, time, host, earlier, trouble, is_spoiled } = *finished;
+    let Finished { folder, exit, time, host, machines, earlier, trouble, is_spoiled } = *finished;
     let results = results_in(folder);
     let summary = Summary::read_after_exit(&results, exit)?;
     if summary.is_none() {
@@ -92,9 +94,16 @@ pub fn store_run(
     let flaw = summary.and_then(|summary| summary.flaws().first().cloned());
     let violated = summary.and_then(|summary| summary.violations().next());
     let violation = violated.map(|check| format!("{}: {}", check.name, first_line(&check.outcome())));
+    let mut departures = summary.iter().flat_map(|summary| &summary.departures);
+    let crash = departures.find(|departure| departure.kind == DepartureKind::Crash).map(ToString::to_string);
     let message = || {
         let error = summary.and_then(Summary::first_error).map(str::to_owned);
-        error.or(violation.clone()).or(flaw.clone()).unwrap_or_else(|| first_message(folder))
+        crash
+            .clone()
+            .or(error)
+            .or(violation.clone())
+            .or(flaw.clone())
+            .unwrap_or_else(|| first_message(folder))
     };
     let signal = exit.signal().unwrap_or_default();
     let (status, reason) = match exit.code().map(|code| code as u8) {
@@ -103,7 +112,7 @@ pub fn store_run(
         Some(0) => (0, None),
         Some(code) => (code, Some(format!("exit status {code}: {}", message()))),
         None => {
-            let why = if signal == SIGKILL { "out of memory?".to_owned() } else { message() };
+            let why = if signal == SIGKILL { "out of memory?".to_owned() } else { last_words(folder) };
             ((SIGNAL_STATUS + signal) as u8, Some(format!("killed by signal {signal}: {why}")))
         }
     };
@@ -122,6 +131,9 @@ pub fn store_run(
         record.hosts.extend(summary.machines.iter().flatten().cloned());
         record.warnings = summary.warnings.iter().cloned().map(shipped::without_folder).collect();
         record.checks = summary.checks.clone().filter(|_| !is_spoiled);
+    }
+    if run.engine != Engine::Sim {
+        record.grant = machines.and_then(|machines| machines.grant_for(&record.hosts));
     }
     for text in BTreeSet::from_iter(earlier.iter().map(|trouble| &trouble.text)) {
         record.troubles.push(format!("repeated because {text}"));
@@ -185,6 +197,7 @@ fn new_record(loaded: &Loaded, run: &PlannedRun, status: u8, reason: Option<Stri
         command: loaded.listed_command(run),
         definitions: DEFINITIONS,
         machines: run.machines.clone(),
+        resolved_machines: loaded.identities.get(&run.engine).and_then(|machines| machines.resolved.clone()),
         mode: run.mode.map(|mode| mode.to_string()),
         finished_at: SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64(),
         ..RunRecord::default()
@@ -240,4 +253,16 @@ fn first_message(folder: &Path) -> String {
     let errors = fs::read(folder.join(ERRORS)).unwrap_or_default();
     let text = String::from_utf8_lossy(&errors);
     text.lines().map(str::trim).find(|line| !line.is_empty()).unwrap_or("no message").to_owned()
+}
+
+/// The end of a crashed run's standard error, such as the text of a failed assertion. SPLAY's warnings may precede it.
+fn last_words(folder: &Path) -> String {
+    const MAX_LINES: usize = 3;
+    let Ok(errors) = fs::read(folder.join(ERRORS)) else { return first_message(folder) };
+    let text = String::from_utf8_lossy(&errors);
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty()).rev();
+    let mut last: Vec<&str> =
+        lines.take_while(|line| !line.starts_with("splay: warning")).take(MAX_LINES).collect();
+    last.reverse();
+    if last.is_empty() { "no message".to_owned() } else { last.join(" ") }
 }

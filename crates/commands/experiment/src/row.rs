@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use splay_common::opened_files::Variables;
 use splay_files::staleness::ReadFiles;
+use splay_machines::Grant;
 use splay_report::checks::Checks;
 
 use crate::engine::Engine;
@@ -50,6 +51,11 @@ pub struct RunRecord {
     pub shipped: BTreeMap<String, String>,
     /// See [`crate::plan::PlannedRun::machines`].
     pub machines: Option<String>,
+    /// What that name stood for: see [`splay_machines::Identity::resolved`]. Releases up to 0.7.0 have neither this nor a grant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resolved_machines: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grant: Option<Grant>,
     /// The machines that it really ran on.
     #[serde(default)]
     pub hosts: Vec<String>,

@@ -22,8 +22,7 @@ use splay_drivers::system::memory::available_memory;
 use splay_engines::sim::fork::adopt_orphans;
 use splay_engines::sim::prefix::{ForkAnswer, ForkRequest};
 use splay_engines::sim::task::SimTask;
-use splay_machines::OPENED_FILES;
-use splay_machines::RemoteEvent;
+use splay_machines::{NetworkArgs, OPENED_FILES, RemoteEvent, Target};
 use splay_model::quantity::counted;
 
 use crate::blame::{Strikes, Trouble};
@@ -49,6 +48,7 @@ const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 /// The settings with which runs are executed.
 pub struct Runner<'a> {
     pub loaded: &'a Loaded,
+    pub target: Option<&'a Target>,
     /// Whether runs that another build has made count as missing.
     pub refreshes: bool,
     /// Most runs at a time.
@@ -326,7 +326,11 @@ impl Execution<'_> {
                 let exit = exit.expect("its process has exited");
                 let earlier = &self.troubles.remove(&run).unwrap_or_default();
                 let (time, trouble, is_spoiled) = (begun.elapsed(), trouble.as_ref(), *is_spoiled);
-                let finished = Finished { folder, exit, time, host: &host, earlier, trouble, is_spoiled };
+                // Only the target knows the allocation that this command has requested since it opened the experiment.
+                let current = self.runner.target.map(|target| target.identity(&NetworkArgs::default()));
+                let machines = current.as_ref().or(loaded.identities.get(&planned.engine));
+                let finished =
+                    Finished { folder, exit, time, host: &host, machines, earlier, trouble, is_spoiled };
                 let record = store_run(loaded, planned, &finished, || self.runner.has_result(planned))?;
                 self.count(&record);
                 self.release(run)?;

@@ -9,7 +9,7 @@ use splay_model::quantity::counted;
 use crate::engine::Engine;
 use crate::loaded::Loaded;
 use crate::location::Location;
-use crate::machines::UNNAMED;
+use crate::machines::{UNNAMED, describe};
 use crate::own_testbed::await_machines;
 use crate::plan::PlannedRun;
 use crate::row::RunRecord;
@@ -80,6 +80,8 @@ impl Loaded {
             others.retain(|other| other.as_ref() != Some(machines));
             if !others.is_empty() {
                 let names: Vec<&str> = others.iter().map(|name| name.as_deref().unwrap_or(UNNAMED)).collect();
+                let resolved = self.identities.get(&engine).and_then(|identity| identity.resolved.as_ref());
+                let machines = describe(machines, resolved);
                 print_status(&format!("the stored runs on {} don't count for {machines}", names.join("; ")));
             }
         }
@@ -148,6 +150,7 @@ impl<'a> Sweep<'a> {
             let location = self.location_for(loaded, engine, self.seats_for(&runs))?;
             let runner = Runner {
                 loaded,
+                target: options.machines.on.as_ref(),
                 refreshes: options.refresh,
                 jobs: location.pool().map_or_else(|| options.jobs(engine), |pool| pool.slots().max(1)),
                 awaits_others,

@@ -193,6 +193,7 @@ fn repeat(
         }
         restore::restore_files(loaded, archived, &runs, files)?;
         let runner = Runner {
+            target: None,
             loaded,
             refreshes: false,
             jobs: default_jobs(Engine::Sim),

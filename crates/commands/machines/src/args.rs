@@ -2,13 +2,14 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use clap::Args;
 use ipnet::Ipv4Net;
 
 use crate::detached_plan::{self, Plan};
-use crate::providers::{Provider, slurm};
+use crate::identity::{AllocatedNodes, Identity};
+use crate::providers::{Provider, Submitter, slurm};
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct MachineArgs {
@@ -41,13 +42,24 @@ fn subnet(text: &str) -> Result<Ipv4Net, &'static str> {
 pub struct Target {
     text: String,
     requested: Provider,
+    submitter: Submitter,
     resolved: Arc<OnceLock<Resolved>>,
 }
 
 #[derive(Debug)]
 struct Resolved {
     provider: Provider,
-    name: String,
+    identity: Mutex<Identity>,
+}
+
+impl Resolved {
+    fn new(provider: Provider, identity: Identity) -> Resolved {
+        Resolved { provider, identity: Mutex::new(identity) }
+    }
+
+    fn identity(&self) -> MutexGuard<'_, Identity> {
+        self.identity.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// Separates the name of some machines from that of their network.
@@ -55,14 +67,29 @@ const IN_NETWORK: &str = " in ";
 
 impl Target {
     fn parse(text: &str) -> Result<Target, String> {
-        Ok(Target { text: text.to_owned(), requested: Provider::parse(text)?, resolved: Arc::default() })
+        let requested = Provider::parse(text)?;
+        Ok(Target {
+            text: text.to_owned(),
+            requested,
+            submitter: Submitter::Salloc,
+            resolved: Arc::default(),
+        })
+    }
+
+    /// Says that the command will be detached, which changes how Slurm reads the request. Call it before the first use.
+    pub fn expect_detaching(&mut self) {
+        self.submitter = Submitter::Sbatch;
     }
 
     fn resolved(&self) -> &Resolved {
         self.resolved.get_or_init(|| {
-            let (provider, words) = self.requested.resolve();
-            Resolved { provider, name: words.join(" ") }
+            let (provider, identity) = self.requested.resolve(self.submitter);
+            Resolved::new(provider, identity)
         })
+    }
+
+    pub(crate) fn note_allocation(&self, allocated: Option<AllocatedNodes>) {
+        self.resolved().identity().allocated = allocated;
     }
 
     pub(crate) fn provider(&self) -> &Provider {
@@ -71,14 +98,19 @@ impl Target {
 
     /// The same machines, reached in another way.
     pub(crate) fn through(&self, provider: Provider) -> Target {
-        let resolved = Resolved { provider, name: self.resolved().name.clone() };
+        let resolved = Resolved::new(provider, self.resolved().identity().clone());
         Target { resolved: Arc::new(resolved.into()), ..self.clone() }
     }
 
-    /// Names these machines by what they are: `ssh:a,b`, or `slurm cluster=lab partition=debug nodes=3`.
-    pub fn identity(&self, network: &NetworkArgs) -> String {
-        let name = &self.resolved().name;
-        network.network.map_or_else(|| name.clone(), |network| format!("{name}{IN_NETWORK}{network}"))
+    pub fn identity(&self, network: &NetworkArgs) -> Identity {
+        let mut identity = self.resolved().identity().clone();
+        if let Some(network) = network.network {
+            let names = [Some(&mut identity.name), identity.resolved.as_mut(), identity.former_name.as_mut()];
+            for name in names.into_iter().flatten() {
+                *name += &format!("{IN_NETWORK}{network}");
+            }
+        }
+        identity
     }
 
     /// Whether an identity has everything that this text spells out. That can be decided far from the cluster.
@@ -111,7 +143,7 @@ impl EarlierName {
         match Plan::own() {
             // Only the user's machine has the tools and the environment that give the text its meaning.
             Some(plan) => plan.stored_as.contains(&self.stored),
-            None => self.target.identity(&self.network) == identity,
+            None => self.target.identity(&self.network).name == identity,
         }
     }
 
@@ -128,8 +160,13 @@ impl FromStr for Target {
     fn from_str(text: &str) -> Result<Target, String> {
         let Some(folder) = detached_plan::folder() else { return Target::parse(text) };
         let plan = Plan::read(&folder).map_err(|error| error.to_string())?;
-        let resolved = Resolved { provider: plan.provider(), name: plan.machines.clone() };
-        Ok(Target { text: text.to_owned(), requested: plan.provider(), resolved: Arc::new(resolved.into()) })
+        let resolved = Arc::new(Resolved::new(plan.provider(), plan.machines.clone()).into());
+        Ok(Target {
+            text: text.to_owned(),
+            requested: plan.provider(),
+            submitter: Submitter::Sbatch,
+            resolved,
+        })
     }
 }
 

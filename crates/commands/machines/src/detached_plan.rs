@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::identity::Identity;
 use crate::providers::Provider;
 use crate::providers::batch::BatchJob;
 use crate::providers::peers::{Credentials, Peer};
@@ -52,7 +53,7 @@ pub fn folder() -> Option<PathBuf> {
 
 /// The folder for what has to outlive a reboot and a clean-up of caches; `None`: this user has no home.
 pub fn state_home() -> Option<PathBuf> {
-    let named = std::env::var_os("XDG_STATE_HOME").filter(|path| !path.is_empty()).map(PathBuf::from);
+    let named = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     named.or_else(|| Some(std::env::home_dir()?.join(".local/state")))
 }
 
@@ -103,8 +104,8 @@ pub struct Plan {
     pub runs: PathBuf,
     /// How long the results wait for the user.
     pub keep: Duration,
-    /// The name under which experiments store the runs on these machines.
-    pub machines: String,
+    /// What `--on` has meant on the user's machine.
+    pub machines: Identity,
     /// The names that this sweep's stored runs have for them.
     pub stored_as: Vec<String>,
     pub reach: Reach,

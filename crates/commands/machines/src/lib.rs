@@ -9,6 +9,7 @@ pub mod agent;
 mod args;
 pub mod detached;
 mod detached_plan;
+mod identity;
 mod link;
 mod machines;
 mod messages;
@@ -21,6 +22,7 @@ mod splayds;
 mod tunnel;
 
 pub use args::{EarlierName, MachineArgs, NetworkArgs, Target};
+pub use identity::{Grant, Identity};
 pub use machines::Servers;
 pub use messages::{ERRORS, OPENED_FILES, ReturnedFiles};
 pub use pool::{RemoteEvent, RemotePool};

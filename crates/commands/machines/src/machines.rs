@@ -12,6 +12,7 @@ use crate::args::Target;
 use crate::link::Outbox;
 use crate::messages::{Hello, Order, Report};
 use crate::program::{Program, installed_program};
+use crate::providers::kubernetes::ResultsVolume;
 use crate::providers::{Allocation, Host, Lease, POLL_INTERVAL, Site};
 use crate::shell::{Installation, Shell};
 
@@ -74,6 +75,7 @@ pub struct Machines {
     pub lease: Option<Lease>,
     /// See [`Allocation::release`].
     pub release: Vec<String>,
+    pub volume: Option<ResultsVolume>,
 }
 
 impl Machines {
@@ -92,8 +94,9 @@ impl Machines {
         }
         let installation = Arc::new(Installation::new(programs));
         splay_drivers::real::raise_descriptor_limit();
-        let Allocation { hosts, failed, lease, release, deadline } =
+        let Allocation { hosts, failed, lease, release, deadline, allocated, volume } =
             target.provider().allocate(is_interrupted)?;
+        target.note_allocation(allocated);
         let (sender, inputs) = crossbeam_channel::unbounded();
         let sites = hosts.iter().map(|host| host.site.clone()).collect();
         let mut machines = Machines {
@@ -105,6 +108,7 @@ impl Machines {
             deadline,
             lease,
             release,
+            volume,
         };
         for (index, host) in hosts.into_iter().enumerate() {
             machines.all.push((host.name.clone(), State::Connecting));

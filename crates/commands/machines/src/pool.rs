@@ -127,6 +127,18 @@ impl RemotePool {
         !self.untried(tried).is_empty()
     }
 
+    /// The machines that have hardly more memory than the `bytes` that a process could get on the machine `name`. If those are
+    /// unknown, it's all that this machine had.
+    pub fn without_more_memory(&self, name: &str, bytes: Option<u64>) -> BTreeSet<String> {
+        let memories =
+            || self.usable().map(|(machine, agent)| (self.machines.name(machine), agent.hello.memory));
+        let own = memories().find(|(other, _)| *other == name).map(|(_, memory)| memory);
+        let Some(bytes) = bytes.or(own) else { return BTreeSet::new() };
+        // The free memory of identical machines differs a little.
+        let small = memories().filter(|(_, memory)| *memory <= bytes.saturating_add(bytes / 8));
+        small.map(|(name, _)| name.to_owned()).collect()
+    }
+
     /// The number of machines, including those that are out of reach, but not those that were dismissed.
     pub fn size(&self) -> usize {
         self.machines.count() - self.dismissed.len()

@@ -61,7 +61,8 @@ is_usable() {
   echo '#!/bin/sh' >"$trial" && chmod +x "$trial" && "$trial"; runs=$?; rm -f "$trial"
   set -- $(df -Pk "$cache" | tail -n 1); [ $runs = 0 ] && ! [ "$4" -lt $needed ]
 }
-for cache in "${XDG_CACHE_HOME:-$HOME/.cache}/splay/programs" "${TMPDIR:-/tmp}/$own" "/tmp/$own" "/var/tmp/$own" ""; do
+case $XDG_CACHE_HOME in /*) caches=$XDG_CACHE_HOME ;; *) caches=$HOME/.cache ;; esac
+for cache in "$caches/splay/programs" "${TMPDIR:-/tmp}/$own" "/tmp/$own" "/var/tmp/$own" ""; do
   [ -n "$cache" ] || { echo "~/.cache, TMPDIR, /tmp and /var/tmp are all full, read-only or noexec" >&2; exit 1; }
   if is_usable 2>/dev/null; then break; fi
 done

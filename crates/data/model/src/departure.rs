@@ -66,6 +66,12 @@ pub enum DepartureKind {
     MissingResults,
     /// A job's splayds had different releases.
     MixedReleases,
+    /// Something that passes has upset the run: a stall, an outage, a clock that jumped or a lost machine.
+    Disturbance,
+    /// A disk had no room for writes that were within the run's limits.
+    RefusedWrites,
+    /// The process that hosted a job's instances on some machine has crashed, as when a C module aborts.
+    Crash,
     /// Also any kind of a later release.
     #[serde(other)]
     Other,

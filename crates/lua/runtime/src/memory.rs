@@ -2,9 +2,14 @@
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
+use std::ffi::CString;
 use std::io::Write;
+use std::os::unix::ffi::OsStringExt;
+use std::path::Path;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use rustix::fs::{Mode, OFlags};
 use rustix::mm::{Advice, madvise};
 
 /// Exit status of a process without memory.
@@ -23,6 +28,29 @@ static IS_REFUSAL_FATAL: AtomicBool = AtomicBool::new(false);
 /// results would silently depend on the machine.
 pub fn make_refusals_fatal() {
     IS_REFUSAL_FATAL.store(true, Ordering::Relaxed);
+}
+
+/// Appears in the results of a run that has run out of memory, which may leave it unable to write a summary. It contains the
+/// number of bytes that the run could get, or nothing if that's unknown.
+pub const SHORTAGE_FILE: &str = "out-of-memory";
+
+static SHORTAGE_PATH: Mutex<Option<CString>> = Mutex::new(None);
+
+pub fn record_shortages_in(results: &Path) {
+    if let Ok(mut path) = SHORTAGE_PATH.lock() {
+        *path = CString::new(results.join(SHORTAGE_FILE).into_os_string().into_vec()).ok();
+    }
+}
+
+/// Writes [`SHORTAGE_FILE`]. It allocates nothing.
+pub fn record_shortage(reachable_bytes: Option<u64>) {
+    let Ok(path) = SHORTAGE_PATH.try_lock() else { return };
+    let Some(path) = path.as_deref() else { return };
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::TRUNC | OFlags::CLOEXEC;
+    // Without the file, the run still fails with a message.
+    if let (Ok(file), Some(bytes)) = (rustix::fs::open(path, flags, Mode::from(0o666)), reachable_bytes) {
+        let _ = write!(std::fs::File::from(file), "{bytes}");
+    }
 }
 
 /// Calls a function that handles errors of LuaJIT.
@@ -52,6 +80,7 @@ pub fn give_up(bytes: usize) -> ! {
     let mut text = [0_u8; 256];
     let mut rest = &mut text[..];
     let limit = rustix::process::getrlimit(rustix::process::Resource::As).current;
+    record_shortage(limit);
     // Everything fits: the numbers have 20 digits at most.
     let _ = write!(rest, "splay: not enough memory: {bytes} bytes more are refused");
     let _ = match limit {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::time::Duration;
 
-use splay_model::departure::{Cause, Departure, DepartureKind};
+use splay_model::departure::{Cause, Departure, DepartureKind, Severity};
 use splay_model::host::HostRecord;
 use splay_protocol::api::{Job, JobEventKind};
 use splay_protocol::job_reports::ReportKind;
@@ -43,6 +43,8 @@ struct AppliedFault {
 #[derive(Default)]
 pub struct Conditions {
     pub has_lost_reports: bool,
+    /// The flaws that the machines have found themselves, such as a stall.
+    pub flaws: BTreeSet<String>,
     hosts: BTreeMap<String, HostRecord>,
     clocks: BTreeMap<String, MachineClock>,
     /// The values of `lead_us` in the clocks' reports.
@@ -59,6 +61,9 @@ impl Conditions {
     pub fn add(&mut self, report: &ReportKind) {
         match *report {
             ReportKind::Lost { .. } => self.has_lost_reports = true,
+            ReportKind::Warning { ref text, departure: Some(Departure { severity: Severity::Flaw, .. }) } => {
+                self.flaws.insert(text.clone());
+            }
             ReportKind::Host(ref host) => drop(self.hosts.insert(host.machine.clone(), host.clone())),
             ReportKind::Clock { ref machine, offset_us, uncertainty_us, step_us, lead_us } => {
                 self.leads_us.extend(lead_us);

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use splay_drivers::system::{refused_writes, stalls};
 use splay_model::message_kind::CountsByKind;
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 use splay_runtime::host::{EndReason, ResourceUsage};
@@ -29,6 +30,7 @@ impl ReportWriter {
     }
 
     pub(super) fn instance_started(&mut self, position: u32, at_us: u64) {
+        stalls::begin();
         self.latest_start_us = at_us;
         let Some(instance) = self.instances.get_mut(&position) else { return };
         instance.started = true;
@@ -98,6 +100,11 @@ impl ReportWriter {
             _ => (ending, detail),
         };
         self.add_file_notes(at_us);
+        let machine = Some(self.machine.as_str());
+        let departures = [stalls::take_departure(machine), refused_writes::take_departure(machine)];
+        for departure in departures.into_iter().flatten() {
+            self.add_departure(at_us, position, departure);
+        }
         self.flush_with_traffic();
         self.send(FromJobd::Ended(EndReport {
             position,

@@ -104,7 +104,8 @@ pub fn start(
     let perimeter = Some(context.perimeter.clone());
     let body = move |worker: NewWorker| {
         let _end = end;
-        let reports = ReportWriter::new(&context.setup.limits, outgoing, blocked_flag, numbers);
+        let reports =
+            ReportWriter::new(&context.setup.limits, &context.setup.machine, outgoing, blocked_flag, numbers);
         let reports = Rc::new(RefCell::new(reports));
         let writer = reports.clone();
         let worker = worker.report_to(Box::new(move |report| writer.borrow_mut().handle_report(report)));

@@ -112,6 +112,7 @@ pub fn execute(args: LoginArgs) -> Result<ExitCode, Failure> {
         user,
         expires_at: logged_in.expires_at,
         machines: None,
+        identity: None,
     };
     let until = times::local_time(session.expires_at);
     let message = format!(

@@ -54,7 +54,7 @@ use splay_engines::sim::task::SimTask;
 use splay_engines::{replay, sim};
 use splay_experiment::{CommandLine, ExperimentArgs, Task, TemporaryTestbed};
 use splay_hunt::{explore, hunt};
-use splay_machines::{NetworkArgs, Target, agent, detached};
+use splay_machines::{Identity, NetworkArgs, Target, agent, detached};
 
 use crate::testbed::ControllerArgs;
 use crate::testbed::up::{Seats, Testbed, TestbedPlan};
@@ -165,8 +165,8 @@ impl CommandLine for Commands {
         env!("SPLAY_VERSION")
     }
 
-    fn testbed_name(&self) -> Option<String> {
-        ControllerArgs { controller: None, json: false }.testbed_name()
+    fn testbed_identity(&self) -> Option<Identity> {
+        ControllerArgs { controller: None, json: false }.testbed_identity()
     }
 
     fn options_of(&self, command: &str) -> Vec<String> {

@@ -16,9 +16,10 @@ use splay_common::failure::{Failure, print_status};
 use splay_engines::run::preflight;
 use splay_engines::run::reservation::{Reservation, Reservations};
 use splay_experiment::TemporaryTestbed;
-use splay_machines::{MachineArgs, NetworkArgs};
+use splay_machines::{Identity, MachineArgs, NetworkArgs};
 use splay_model::quantity::counted;
 
+use crate::testbed::IDENTITY_VARIABLE;
 use crate::testbed::print;
 use crate::testbed::sessions::{self, Session, Sessions};
 use crate::testbed::up::{Folder, LocalSplayds, Seats, Splayds, Testbed, TestbedPlan, ports_of_all};
@@ -93,10 +94,14 @@ pub struct UpArgs {
 
 impl UpArgs {
     /// Names the testbed's machines for experiments. Its address would not do, because that changes with every start.
-    fn machines_name(&self) -> String {
+    fn identity(&self) -> Identity {
         match &self.machines.on {
             Some(target) => target.identity(&self.network),
-            None => format!("splay up -n {} on {}", self.splayds, splay_drivers::system::host::name()),
+            None => Identity::named(format!(
+                "splay up -n {} on {}",
+                self.splayds,
+                splay_drivers::system::host::name()
+            )),
         }
     }
 }
@@ -108,7 +113,7 @@ struct SavedSession {
 }
 
 impl SavedSession {
-    fn save(testbed: &Testbed, machines: String) -> Result<SavedSession, Failure> {
+    fn save(testbed: &Testbed, machines: Identity) -> Result<SavedSession, Failure> {
         let path = sessions::path()?;
         let mut sessions = Sessions::load(&path)?;
         let before = sessions.current.clone();
@@ -123,7 +128,8 @@ impl SavedSession {
             token: testbed.controller.session.token.clone(),
             user: testbed.controller.session.user.name.clone(),
             expires_at: testbed.controller.session.expires_at,
-            machines: Some(machines),
+            machines: Some(machines.name.clone()),
+            identity: Some(machines),
         };
         sessions.add(&name, session);
         sessions.save(&path)?;
@@ -177,7 +183,7 @@ pub fn execute(args: UpArgs) -> Result<ExitCode, Failure> {
     let code = if args.exec.is_empty() {
         wait_for_end(&mut testbed, &args, stopped)
     } else {
-        run(&mut testbed, &args.exec, &args.machines_name(), &stop)
+        run(&mut testbed, &args.exec, &args.identity(), &stop)
     };
     testbed.end();
     code
@@ -240,7 +246,7 @@ fn wait_for_end(
     args: &UpArgs,
     stopped: impl Fn() -> bool,
 ) -> Result<ExitCode, Failure> {
-    let session = SavedSession::save(testbed, args.machines_name())?;
+    let session = SavedSession::save(testbed, args.identity())?;
     let (splayds, seats) = (testbed.splayd_count(), testbed.splayd_count() * args.seats as usize);
     print_status(&format!(
         "a testbed of {} with {}; its files are in {}",
@@ -282,7 +288,7 @@ fn wait_for_end(
 fn run(
     testbed: &mut Testbed,
     words: &[String],
-    machines: &str,
+    machines: &Identity,
     stop: &AtomicBool,
 ) -> Result<ExitCode, Failure> {
     let own = std::env::current_exe().ok().and_then(|path| path.parent().map(PathBuf::from));
@@ -294,7 +300,8 @@ fn run(
         .args(&words[1..])
         .env("PATH", path)
         .envs(testbed.variables())
-        .env("SPLAY_MACHINES", machines)
+        .env("SPLAY_MACHINES", &machines.name)
+        .env(IDENTITY_VARIABLE, serde_json::to_string(machines).expect("plain data always has a JSON form"))
         .env("SPLAY_UP", &testbed.folder.path)
         .spawn()
         .map_err(|error| Failure::NotFound(format!("cannot run `{}`: {error}", words[0])))?;

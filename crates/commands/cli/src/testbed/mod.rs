@@ -22,11 +22,15 @@ use std::io::{self, IsTerminal as _, Write as _};
 use clap::Args;
 use serde::Serialize;
 use splay_common::failure::Failure;
+use splay_machines::Identity;
 use splay_protocol::api::{Job, ResultFile};
 
 use self::client::{Client, path_segment};
 use self::missing_results::Missing;
 use self::sessions::Sessions;
+
+/// With this variable, `splay up --exec` tells experiments what the name in `SPLAY_MACHINES` stands for.
+pub const IDENTITY_VARIABLE: &str = "SPLAY_MACHINES_IDENTITY";
 
 /// Exit statuses of commands that use a controller, for `--help`.
 pub const STATUSES: &str = "\
@@ -96,15 +100,21 @@ impl ControllerArgs {
     }
 
     /// Names the machines of the selected controller: those of `splay up`, whose address changes, or else its address.
-    pub fn testbed_name(&self) -> Option<String> {
-        if let Some(machines) = variable("SPLAY_MACHINES") {
-            return Some(machines);
+    pub fn testbed_identity(&self) -> Option<Identity> {
+        if let Some(name) = variable("SPLAY_MACHINES") {
+            // The user may have chosen another name.
+            let known =
+                variable(IDENTITY_VARIABLE).and_then(|json| serde_json::from_str::<Identity>(&json).ok());
+            return Some(known.filter(|known| known.name == name).unwrap_or(Identity::named(name)));
         }
         let sessions = Sessions::load(&sessions::path().ok()?).ok()?;
         let wanted = self.wanted(&sessions)?;
         match sessions.find(&wanted) {
-            Some((_, session)) => Some(session.machines.as_ref().unwrap_or(&session.url).clone()),
-            None => address(&wanted),
+            Some((_, session)) => {
+                let name = session.machines.as_ref().unwrap_or(&session.url).clone();
+                Some(session.identity.clone().unwrap_or(Identity::named(name)))
+            }
+            None => address(&wanted).map(Identity::named),
         }
     }
 

@@ -22,6 +22,9 @@ pub struct Session {
     /// For a testbed of `splay up`: the name of its machines.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machines: Option<String>,
+    /// What that name stands for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<splay_machines::Identity>,
 }
 
 impl std::fmt::Debug for Session {
@@ -128,6 +131,7 @@ mod tests {
             user: "ann".into(),
             expires_at: 7.0,
             machines: None,
+            identity: None,
         };
         assert!(!format!("{session:?}").contains("hush"));
         sessions.add("a", session.clone());

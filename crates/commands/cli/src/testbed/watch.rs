@@ -237,7 +237,7 @@ impl JobWatch {
             print_status(&departure.labelled());
         }
         let disturbances = conditions.disturbances();
-        for text in conditions.warnings().iter().chain(&disturbances) {
+        for text in conditions.warnings().iter().chain(&disturbances).chain(&conditions.flaws) {
             print_status(&format!("warning: {text}"));
         }
         if self.options.json {
@@ -263,6 +263,7 @@ impl JobWatch {
             _ if checks.as_ref().is_some_and(|checks| checks.has(CheckState::Violated)) => {
                 STATUS_INSTANCE_FAILED
             }
+            0 if !conditions.flaws.is_empty() => STATUS_MISSING_RESULTS,
             0 if !missing.is_empty() || !disturbances.is_empty() && !has_moved => STATUS_MISSING_RESULTS,
             0 if checks.as_ref().is_some_and(Checks::has_undecided) => STATUS_UNDECIDED,
             status => status,

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use splay_common::failure::Failure;
 use splay_common::interrupt;
 use splay_drivers::emulation::{EmulatedNetwork, JobTraffic};
-use splay_drivers::system::{clock, host};
+use splay_drivers::system::{clock, host, refused_writes, stalls};
 use splay_model::host::HOSTS_FILE;
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
 use splay_model::topology::Topology;
@@ -77,6 +77,7 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
     interrupt::watch(move || drop(interrupts.send(DispatcherInput::Interrupt)))
         .map_err(Failure::system("handle signals"))?;
     let shortage = inputs.clone();
+    splay_runtime::memory::record_shortages_in(results.folder());
     crate::memory_guard::watch(move || drop(shortage.send(DispatcherInput::OutOfMemory)))?;
     let mut dispatcher = Dispatcher::new(run_plan(&spec, &program), sink);
     let lists =
@@ -96,6 +97,7 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
         traffic,
     };
     let configure = configuration(spec.clone(), program, results)?;
+    watch_for_stalls()?;
     // If the dispatcher is gone, the process is about to exit.
     let engine = Engine::start(config, configure, move |input| drop(inputs.send(input)))?;
     dispatcher.sink.add(RunCounters::create(results, engine.load())?);
@@ -105,12 +107,28 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
     }
 
     dispatcher.run(&received, &engine);
+    for departure in
+        [stalls::take_departure(None), refused_writes::take_departure(None)].into_iter().flatten()
+    {
+        dispatcher.sink.depart(departure);
+    }
     let status = dispatcher.sink.finish()?;
     if task.output.profile {
         profile::write(&take_profile(), results)?;
     }
     let drawn = draw(results.folder(), &spec.common.plot);
     Ok(ExitCode::from(if status == 0 { drawn } else { status }))
+}
+
+/// The dispatcher's own ticks won't do, because a slow reader of the output can hold it up.
+fn watch_for_stalls() -> Result<(), Failure> {
+    stalls::begin();
+    let tick = || loop {
+        std::thread::sleep(stalls::TICK_INTERVAL);
+        stalls::tick();
+    };
+    let thread = std::thread::Builder::new().name("stalls".to_owned()).stack_size(256 << 10);
+    thread.spawn(tick).map(drop).map_err(Failure::system("start a thread"))
 }
 
 /// Reserves a port for each instance: those that the user has chosen, or the next free ones.

@@ -108,6 +108,7 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     simulation.worker().totals().discards_views.set(page.is_none() && !spec.stores_views());
     interrupt.set_halt(simulation.worker().halt());
     let halt = simulation.worker().halt();
+    splay_runtime::memory::record_shortages_in(results.folder());
     crate::memory_guard::watch(move || halt.request())?;
     if task.output.profile {
         simulation.worker().keep_interpreter();

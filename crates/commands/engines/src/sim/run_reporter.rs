@@ -246,6 +246,9 @@ impl RunReporter {
         self.finished = true;
         self.count(&[self.snapshot.sample])?;
         self.counters.finish()?;
+        if let Some(departure) = splay_drivers::system::refused_writes::take_departure(None) {
+            self.sink.depart(departure);
+        }
         self.sink.write_results()?;
         let Snapshot { sample, entries, hash, results_hash } = self.snapshot;
         let taken = self.begun.elapsed();

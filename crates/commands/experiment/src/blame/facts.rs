@@ -5,16 +5,12 @@ use std::path::Path;
 use std::process::ExitStatus;
 
 use splay_machines::ERRORS;
+use splay_model::departure::Departure;
 use splay_report::EndReason;
 use splay_report::checks::Check;
-use splay_report::event::StopCause;
 use splay_reporters::results::ReadError;
 use splay_reporters::summary::{InstanceRow, Summary};
-
-use crate::modes::StoredOptions;
-
-/// The error that Lua raises when an allocation fails.
-const NO_MEMORY: &str = "not enough memory";
+use splay_runtime::memory::SHORTAGE_FILE;
 
 /// What is known about one attempt at a run.
 #[derive(Debug, Clone, Default)]
@@ -30,13 +26,29 @@ pub struct Facts {
     pub has_summary: bool,
     pub has_flaws: bool,
     pub violations: Vec<Check>,
-    /// The machine refused memory. An instance that exceeds its own limit doesn't count.
-    pub lacked_memory: bool,
-    /// For a job: what has disturbed its machines.
-    pub mishaps: Vec<String>,
+    pub departures: Vec<Departure>,
+    pub memory_shortage: Option<MemoryShortage>,
+    /// For a job with a flaw: a machine that couldn't reach the controller for a while, which may explain it.
+    pub cut_off: Option<String>,
     /// For a job: its machines, and those that have lost their instances.
     pub machines: BTreeSet<String>,
     pub lost_on: BTreeSet<String>,
+}
+
+/// The machine had no more memory for the run. An instance that exceeds its own limit doesn't count.
+#[derive(Debug, Clone, Default)]
+pub struct MemoryShortage {
+    /// How much the run could get, if it has found out.
+    pub reachable_bytes: Option<u64>,
+    /// The machines on which it couldn't get more. The caller adds them.
+    pub too_small: BTreeSet<String>,
+}
+
+impl MemoryShortage {
+    fn read(results: &Path) -> Option<MemoryShortage> {
+        let text = std::fs::read_to_string(results.join(SHORTAGE_FILE)).ok()?;
+        Some(MemoryShortage { reachable_bytes: text.parse().ok(), too_small: BTreeSet::new() })
+    }
 }
 
 impl Facts {
@@ -48,28 +60,19 @@ impl Facts {
         machine: String,
         is_job: bool,
     ) -> Result<Facts, ReadError> {
+        let memory_shortage = MemoryShortage::read(results);
         let Some(summary) = Summary::read_after_exit(results, exit)? else {
             return Ok(Facts {
                 exit,
                 machine,
                 is_job,
                 message: message_in(folder, false),
+                memory_shortage,
                 ..Facts::default()
             });
         };
-        let is_refused = |row: &InstanceRow| {
-            row.ending == Some(EndReason::Memory) || row.first_thread_error.as_deref() == Some(NO_MEMORY)
-        };
-        let lacked_memory = summary.stopped_by == Some(StopCause::OutOfMemory)
-            || summary.per_instance.iter().any(is_refused)
-                && StoredOptions::read(results)?.max_memory_bytes.is_none();
         let has_flaws = !summary.flaws().is_empty();
-        let mut mishaps = summary.mishaps.clone();
-        // An outage between machines is among the mishaps already. Losing the controller only matters if it has left a flaw, for
-        // example by delaying churn.
-        if has_flaws && let Some(outage) = summary.outages.iter().flatten().next() {
-            mishaps.push(format!("{} couldn't reach the controller", outage.machine));
-        }
+        let outage = if has_flaws { summary.outages.iter().flatten().next() } else { None };
         Ok(Facts {
             exit,
             machine,
@@ -79,15 +82,21 @@ impl Facts {
             has_summary: true,
             has_flaws,
             violations: summary.violations().cloned().collect(),
-            lacked_memory,
-            mishaps,
+            memory_shortage,
+            cut_off: outage.map(|outage| outage.machine.clone()),
             lost_on: if is_job {
                 machines_with_lost_instances(results, &summary.per_instance)
             } else {
                 BTreeSet::new()
             },
+            departures: summary.departures,
             machines: summary.machines.unwrap_or_default(),
         })
+    }
+
+    /// `None`: a signal has ended the process.
+    pub fn status(&self) -> Option<u8> {
+        self.exit.code().map(|code| code as u8)
     }
 
     pub fn has_succeeded(&self) -> bool {

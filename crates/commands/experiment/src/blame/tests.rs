@@ -3,6 +3,7 @@ use std::process::ExitStatus;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use super::facts::MemoryShortage;
 use super::*;
 
 const TESTBED: Alternatives = Alternatives::Testbed { size: Some(3) };
@@ -12,12 +13,16 @@ fn exited(status: i32, machine: &str) -> Facts {
     Facts { exit, machine: machine.to_owned(), has_summary: true, ..Facts::default() }
 }
 
+fn killed(signal: i32, machine: &str) -> Facts {
+    Facts { exit: ExitStatus::from_raw(signal), machine: machine.to_owned(), ..Facts::default() }
+}
+
 fn job(status: i32, violated: &[CheckKind], mishaps: &[&str]) -> Facts {
     Facts {
         is_job: true,
         has_flaws: !mishaps.is_empty(),
         violations: violated.iter().map(|kind| Check::violated("it", *kind, "no")).collect(),
-        mishaps: mishaps.iter().map(|text| (*text).to_owned()).collect(),
+        departures: mishaps.iter().map(|text| Departure::flaw(Cause::Machine, *text)).collect(),
         ..exited(status, "laptop")
     }
 }
@@ -59,8 +64,8 @@ fn an_outage_excuses_a_deadline_but_no_invariant() {
 #[test]
 fn the_programs_own_failures_are_never_repeated() {
     let pool = Alternatives::Pool { size: 3, has_untried: true };
-    let crashed = Facts { exit: ExitStatus::from_raw(libc::SIGSEGV), ..exited(0, "a") };
-    for facts in [exited(1, "a"), exited(4, "a"), exited(15, "a"), crashed] {
+    let crashed = [libc::SIGSEGV, libc::SIGABRT, libc::SIGBUS].map(|signal| killed(signal, "a"));
+    for facts in [1, 4, 15, 70].map(|status| exited(status, "a")).into_iter().chain(crashed) {
         assert_eq!(judge(&facts, &[], pool), Verdict::Program(None), "{facts:?}");
     }
     let flooded_its_log = Facts { has_flaws: true, ..job(16, &[], &[]) };
@@ -124,4 +129,50 @@ fn a_machine_is_dismissed_for_failing_twice_in_a_row() {
     assert!(strikes.add_result("c", &[]).is_empty());
     assert!(strikes.add_result("b", &on_c).is_empty());
     assert_eq!(strikes.add_result("a", &on_c), ["c"]);
+}
+
+#[test]
+fn a_crash_on_a_testbed_counts_although_it_looks_like_a_lost_machine() {
+    let mut facts = Facts { lost_on: ["a".to_owned()].into(), ..job(1, &[], &["a lost its instances"]) };
+    assert!(matches!(judge(&facts, &[], TESTBED), Verdict::Repeat(_)));
+    facts.departures.push(Departure::flaw(Cause::Program, "signal 6").of_kind(DepartureKind::Crash));
+    assert_eq!(judge(&facts, &[], TESTBED), Verdict::Program(None));
+}
+
+#[test]
+fn a_request_to_end_is_never_the_programs_failure() {
+    for facts in [exited(130, "a"), killed(libc::SIGTERM, "a"), killed(libc::SIGHUP, "a")] {
+        for alternatives in [Alternatives::None, Alternatives::Pool { size: 1, has_untried: false }] {
+            let (verdict, _) = outcome(|_| (facts.clone(), alternatives));
+            assert!(matches!(verdict, Verdict::Spoiled(_)), "{facts:?}: {verdict:?}");
+        }
+    }
+}
+
+#[test]
+fn only_a_departure_that_spoils_the_run_is_the_machines_trouble() {
+    let verdict = |departure: Departure| {
+        let has_flaws = departure.severity == Severity::Flaw;
+        let facts =
+            Facts { has_flaws, departures: vec![departure], ..exited(16 * i32::from(has_flaws), "a") };
+        judge(&facts, &[], Alternatives::None)
+    };
+    let of_machine = Departure::warning(Cause::Machine, "it");
+    assert_eq!(verdict(of_machine.clone()), Verdict::Result);
+    assert_eq!(verdict(Departure::flaw(Cause::Request, "it")), Verdict::Program(None));
+    assert!(matches!(verdict(of_machine.of_kind(DepartureKind::Disturbance)), Verdict::Repeat(_)));
+    let refusal = Departure::flaw(Cause::Machine, "it").of_kind(DepartureKind::RefusedWrites);
+    assert!(matches!(verdict(refusal), Verdict::Stop(6, _)));
+}
+
+#[test]
+fn a_runaway_counts_on_identical_machines_even_if_it_has_stalled_one() {
+    let too_small = ["a", "b"].map(str::to_owned).into();
+    let facts = Facts {
+        memory_shortage: Some(MemoryShortage { reachable_bytes: None, too_small }),
+        departures: vec![Departure::flaw(Cause::Machine, "it stalled")],
+        ..exited(5, "a")
+    };
+    let verdict = judge(&facts, &[], Alternatives::Pool { size: 2, has_untried: false });
+    assert!(matches!(verdict, Verdict::Program(Some(_))), "{verdict:?}");
 }

@@ -81,6 +81,10 @@ impl Execution<'_> {
             Location::Machines(pool) => {
                 let mut tried = tried_machines(&*earlier);
                 tried.insert(machine.clone());
+                if let Some(shortage) = &mut facts.memory_shortage {
+                    shortage.too_small = pool.without_more_memory(&machine, shortage.reachable_bytes);
+                    tried.extend(shortage.too_small.iter().cloned());
+                }
                 Alternatives::Pool { size: pool.size(), has_untried: pool.has_untried(&tried) }
             }
             Location::Testbed(testbed) => {

@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use rustix::fs::{FlockOperation, flock};
@@ -15,8 +15,9 @@ use splay_common::shell::shell_line;
 use super::fetch::fetch;
 use super::ticket::Ticket;
 use super::watch::{Ending, Watch};
+use crate::detached_plan::folder_in_state;
 use crate::detached_plan::names::{ERRORS, OUTPUT, STARTED, STOP};
-use crate::providers::{detached, output_of};
+use crate::providers::{detached, kubernetes, output_of};
 use crate::shell::Shell;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -111,20 +112,46 @@ pub(super) fn await_start(
 }
 
 fn with_shell<T>(ticket: &Ticket, work: impl FnOnce(&mut Shell) -> io::Result<T>) -> Result<T, Failure> {
-    let mut login = detached(&ticket.login[0], Some(Signal::TERM));
-    let mut shell = Shell::open(login.args(&ticket.login[1..])).map_err(|why| unfetched(ticket, &why))?;
+    let mut shell = log_in(ticket).map_err(|why| unfetched(ticket, &why))?;
     work(&mut shell).map_err(|error| unfetched(ticket, &shell.close(&error)))
 }
 
-fn unfetched(Ticket { id, path, machine, .. }: &Ticket, why: &str) -> Failure {
-    Failure::Testbed(if path.exists() {
-        format!(
-            "{machine}: {why}; try again with `splay follow {id}`, or delete {} to give up",
-            path.display()
-        )
-    } else {
-        "another `splay follow` has fetched the results".to_owned()
-    })
+/// If the results are on a volume whose pod has been deleted with its Job, this starts another pod.
+fn log_in(ticket: &Ticket) -> Result<Shell, String> {
+    let open = || {
+        let mut shell = Shell::open(detached(&ticket.login[0], Some(Signal::TERM)).args(&ticket.login[1..]))?;
+        match shell.ask("answer") {
+            Ok(_) => Ok(shell),
+            Err(error) => Err(shell.close(&error)),
+        }
+    };
+    let mut shell = open();
+    if let (Err(_), Some(volume)) = (&shell, &ticket.volume)
+        && volume.recreate_job().is_ok()
+    {
+        print_status(&format!("the command's pod is gone; starting another to read {}", volume.claim));
+        let begun = Instant::now();
+        while shell.is_err() && begun.elapsed() < kubernetes::START_TIMEOUT {
+            std::thread::sleep(POLL_INTERVAL);
+            shell = open();
+        }
+    }
+    shell
+}
+
+fn unfetched(Ticket { id, path, machine, volume, .. }: &Ticket, why: &str) -> Failure {
+    if !path.exists() {
+        return Failure::Testbed("another `splay follow` has fetched the results".to_owned());
+    }
+    let mut text = format!("{machine}: {why}; ");
+    if let Some(volume) = volume {
+        let folder = folder_in_state("".as_ref(), id);
+        text += &format!("the results are kept in {} on the volume {}; ", folder.display(), volume.claim);
+    }
+    Failure::Testbed(format!(
+        "{text}try again with `splay follow {id}`, or delete {} to give up",
+        path.display()
+    ))
 }
 
 /// Prints the command's output until it ends, and fetches its results. Deletes the ticket only if there's nothing left to fetch.

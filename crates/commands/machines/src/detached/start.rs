@@ -140,6 +140,7 @@ impl DetachArgs {
             batch_job,
             runs_there: command.runs.to_str().map(str::to_owned),
             release: std::mem::take(&mut machines.release),
+            volume: machines.volume.take(),
         };
         ticket.save()?;
         if let Some(lease) = machines.lease.take() {

@@ -39,6 +39,7 @@ pub struct Watch<'a> {
     ticket: &'a Ticket,
     /// The heartbeat's time on the other machine, and when this machine first saw it.
     heartbeat: (String, Instant),
+    has_mentioned_silence: bool,
     next_query: Instant,
     queue_message: String,
 }
@@ -46,7 +47,13 @@ pub struct Watch<'a> {
 impl Watch<'_> {
     pub fn new(ticket: &Ticket) -> Watch<'_> {
         let now = Instant::now();
-        Watch { ticket, heartbeat: (String::new(), now), next_query: now, queue_message: String::new() }
+        Watch {
+            ticket,
+            heartbeat: (String::new(), now),
+            has_mentioned_silence: false,
+            next_query: now,
+            queue_message: String::new(),
+        }
     }
 
     /// Returns `None` while the command is queued or running. Unless the results have expired, the shell ends up in their folder.
@@ -98,6 +105,14 @@ impl Watch<'_> {
         let (time, old) = answer.split_once(',').unwrap_or_default();
         if time != self.heartbeat.0 {
             self.heartbeat = (time.to_owned(), Instant::now());
+            self.has_mentioned_silence = false;
+        }
+        if old.is_empty() && self.heartbeat.1.elapsed() > CONFIRMATION_TIME && !self.has_mentioned_silence {
+            self.has_mentioned_silence = true;
+            print_status(&format!(
+                "the command has stopped responding, as after a reboot of {}; waiting up to {SILENCE_MINUTES} minutes",
+                self.ticket.machine
+            ));
         }
         let patience =
             if old.is_empty() { Duration::from_secs(60 * SILENCE_MINUTES) } else { CONFIRMATION_TIME };

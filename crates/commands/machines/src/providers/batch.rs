@@ -24,6 +24,7 @@ pub fn options(given: &[String]) -> Result<Vec<String>, Failure> {
     let Some(job) = Job::current().filter(|_| given.is_empty()) else { return Ok(given.to_vec()) };
     let mut options = vec![format!("--nodes={}", job.host_names()?.len())];
     options.extend(job.fewest_cores().map(|cores| format!("--mincpus={cores}")));
+    options.extend(job.constraint().map(|features| format!("--constraint={features}")));
     for (option, variable) in [
         ("partition", "SLURM_JOB_PARTITION"),
         ("account", "SLURM_JOB_ACCOUNT"),

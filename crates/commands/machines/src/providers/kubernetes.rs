@@ -9,16 +9,18 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use splay_common::failure::{Failure, print_status};
 use splay_common::temporary::TemporaryFolder;
 
 use super::{Allocation, Host, Lease, detached, output_of, words_of};
+use crate::identity::Identity;
 
 const DEFAULT_IMAGE: &str = "debian:stable-slim";
 
 /// Longest wait for pods. A cluster may have to add nodes, and to pull the image.
-const START_TIMEOUT: Duration = Duration::from_secs(300);
+pub const START_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The command of a pod. It waits for the agent's shell, until no copy has made progress for 15 minutes. Then it waits for the end
@@ -31,10 +33,17 @@ until [ -s /tmp/splay-processes ] || has_results || [ $waited -ge 900 ]; do
   [ $waited -lt 900 ] || [ -z "$(find /tmp ~/.cache -name 'part-*' -mmin -10 2>/dev/null)" ] || waited=0
 done
 is_used() { while read -r process; do kill -0 $process && return; done </tmp/splay-processes; false; }
-while is_used 2>/dev/null; do sleep 1; done
+while is_used 2>/dev/null; do
+  if has_results && [ ! -e "$SPLAY_RESULTS/pod" ]; then echo "$SPLAY_POD" >"$SPLAY_RESULTS/pod"; fi
+  sleep 1
+done
 has_results && cd "$SPLAY_RESULTS" || exit 0
 if [ ! -e status ]; then
-  echo "splay: the first pod was killed, so the results are incomplete; does it need more --memory?" >>errors
+  if [ "$(cat pod)" = "$SPLAY_POD" ]; then
+    echo "splay: the first pod was killed, so the results are incomplete; does it need more --memory?"
+  else
+    echo "splay: the first pod was deleted, so the results are incomplete"
+  fi >>errors
   printf 14 1<>status.reserved && mv status.reserved status
 fi
 while has_results && [ $(($(date +%s) - $(stat -c %Y status))) -lt $SPLAY_KEEP ]; do sleep 1; done
@@ -76,11 +85,38 @@ pub struct Pods {
     pub holds: Option<(String, Duration)>,
     context: Option<String>,
     namespace: Option<String>,
+    /// Overrides the context's cluster.
+    cluster: Option<String>,
     /// The address of the API server. Different configuration files often use the same name for their contexts.
     server: Option<String>,
     kubeconfig: Option<String>,
     /// Further options of each call of kubectl.
     options: Vec<String>,
+}
+
+/// The volume with a detached command's results. It outlives the first pod's Job, but only a pod can read it.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ResultsVolume {
+    pub claim: String,
+    /// A Job that takes the place of the first one, and the command that creates it.
+    job: Value,
+    create: Vec<String>,
+}
+
+impl ResultsVolume {
+    /// Fails if the Job still exists.
+    pub fn recreate_job(&self) -> Result<(), Failure> {
+        let mut command = detached(&self.create[0], Some(Signal::TERM));
+        create_objects(command.args(&self.create[1..]), &self.job)
+    }
+}
+
+fn create_objects(create: &mut Command, objects: &Value) -> Result<(), Failure> {
+    let folder = TemporaryFolder::create("pods")?;
+    let path = folder.path().join("jobs.json");
+    std::fs::write(&path, objects.to_string())
+        .map_err(|source| Failure::Write { path: path.clone(), source })?;
+    output_of(create.arg("--filename").arg(path)).map(drop)
 }
 
 enum PodState {
@@ -105,6 +141,7 @@ impl Pods {
             holds: None,
             context: None,
             namespace: None,
+            cluster: None,
             server: None,
             kubeconfig: None,
             options: Vec::new(),
@@ -127,6 +164,7 @@ impl Pods {
                 "--volume" => pods.volume = Some(value()?),
                 "--context" => pods.context = Some(value()?),
                 "--namespace" | "-n" => pods.namespace = Some(value()?),
+                "--cluster" => pods.cluster = Some(value()?),
                 "--server" | "-s" => {
                     let server = value()?;
                     pods.options.push(format!("--server={server}"));
@@ -145,11 +183,31 @@ impl Pods {
         Ok(pods)
     }
 
-    /// Names the context and the namespace explicitly, so that switching to others doesn't affect these pods. Without a
-    /// configuration, as inside a pod, there's nothing to switch.
-    pub fn in_current_context(&self) -> Pods {
-        let view = output_of(&mut self.kubectl(&["config", "view", "--minify", "--output=json"]));
-        let config: Value = view.ok().and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
+    /// Returns pods that no longer depend on the current context, and what they stand for.
+    pub fn identify(&self) -> (Pods, Identity) {
+        let mut pods = self.in_current_context();
+        let former_name = Some(pods.words().join(" "));
+        // `config view --minify` shows the context's cluster, even if `--cluster` names another.
+        if let (Some(wanted), None) = (&self.cluster, &self.server) {
+            let config = self.configuration(&[]);
+            let mut clusters = config["clusters"].as_array().into_iter().flatten();
+            let cluster = clusters.find(|cluster| cluster["name"] == **wanted);
+            let server = cluster.and_then(|cluster| cluster["cluster"]["server"].as_str());
+            pods.server = Some(server.unwrap_or(wanted).to_owned());
+        }
+        let name = pods.words().join(" ");
+        (pods, Identity { resolved: Some(name.clone()), former_name, ..Identity::named(name) })
+    }
+
+    /// Null if there's no configuration, as inside a pod.
+    fn configuration(&self, options: &[&str]) -> Value {
+        let view = output_of(self.kubectl(&["config", "view", "--output=json"]).args(options));
+        view.ok().and_then(|text| serde_json::from_str(&text).ok()).unwrap_or(Value::Null)
+    }
+
+    /// Names the context and the namespace explicitly, so that switching to others doesn't affect these pods.
+    fn in_current_context(&self) -> Pods {
+        let config = self.configuration(&["--minify"]);
         let text = |value: &Value| value.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
         let mut pods = self.clone();
         if let Some(context) = text(&config["contexts"][0]["name"]) {
@@ -184,6 +242,7 @@ impl Pods {
         let selector = format!("--selector=splay-allocation={id}");
         let release = words_of(&self.kubectl(&["delete", "jobs,pods", "--timeout=20s", &selector]));
         let mut allocation = Allocation { lease: Some(lease(&release)?), release, ..Allocation::default() };
+        allocation.volume = self.results_volume(&id, &jobs[0]);
         self.create(&id, &jobs)?;
         let mut running = Vec::new();
         for (job, state) in self.await_pods(&jobs, &selector, is_interrupted)? {
@@ -217,9 +276,12 @@ impl Pods {
     fn kubectl(&self, words: &[&str]) -> Command {
         let mut command = detached("kubectl", Some(Signal::TERM));
         command.args(words).args(&self.options);
-        for (name, value) in
-            [("context", &self.context), ("namespace", &self.namespace), ("kubeconfig", &self.kubeconfig)]
-        {
+        for (name, value) in [
+            ("context", &self.context),
+            ("cluster", &self.cluster),
+            ("namespace", &self.namespace),
+            ("kubeconfig", &self.kubeconfig),
+        ] {
             if let Some(value) = value {
                 command.arg(format!("--{name}")).arg(value);
             }
@@ -287,17 +349,26 @@ impl Pods {
             ("SPLAY_KEEP", keep.as_secs().to_string()),
         ];
         append(&mut own["env"], variables.map(|(name, value)| json!({ "name": name, "value": value })));
+        let pod_name = json!({ "fieldRef": { "fieldPath": "metadata.name" } });
+        append(&mut own["env"], [json!({ "name": "SPLAY_POD", "valueFrom": pod_name })]);
     }
 
     fn create(&self, id: &str, jobs: &[String]) -> Result<(), Failure> {
         let job = |name: &String| self.job(id, name, *name == jobs[0]);
         let list =
             json!({ "apiVersion": "v1", "kind": "List", "items": jobs.iter().map(job).collect::<Value>() });
-        let folder = TemporaryFolder::create("pods")?;
-        let path = folder.path().join("jobs.json");
-        std::fs::write(&path, list.to_string())
-            .map_err(|source| Failure::Write { path: path.clone(), source })?;
-        output_of(self.kubectl(&["create"]).arg("--filename").arg(path)).map(drop)
+        create_objects(&mut self.kubectl(&["create"]), &list)
+    }
+
+    fn results_volume(&self, id: &str, first_job: &str) -> Option<ResultsVolume> {
+        let (folder, _) = self.holds.clone()?;
+        // The user is about to fetch the results, so they mustn't expire now. The Job's deadline still ends the pod.
+        let holder = Pods { holds: Some((folder, Duration::from_secs(i32::MAX as u64))), ..self.clone() };
+        Some(ResultsVolume {
+            claim: self.volume.clone()?,
+            job: holder.job(id, first_job, true),
+            create: words_of(&self.kubectl(&["create"])),
+        })
     }
 
     /// A pod that Pod Security `restricted` admits.

@@ -18,8 +18,10 @@ use std::time::{Duration, Instant};
 use rustix::process::{Signal, set_parent_process_death_signal, setsid};
 use splay_common::failure::Failure;
 
+use crate::identity::{AllocatedNodes, Identity};
 use peers::Peer;
 use slurm_shape::Shape;
+pub use slurm_shape::Submitter;
 
 pub const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -101,6 +103,9 @@ pub struct Allocation {
     pub release: Vec<String>,
     /// The time at which work has to stop, so that its results arrive before the machines are taken away.
     pub deadline: Option<Instant>,
+    pub allocated: Option<AllocatedNodes>,
+    /// Brings back the first machine of a detached command.
+    pub volume: Option<kubernetes::ResultsVolume>,
 }
 
 /// A process that releases the machines when its input ends, so also after `kill -9` of this one.
@@ -145,26 +150,26 @@ impl Provider {
     /// Describes the machines as far as the user has spelled them out. The order of hosts and the time limit don't matter.
     pub fn words(&self) -> Vec<String> {
         match self {
-            Provider::Ssh(hosts) => {
-                let mut hosts = hosts.clone();
-                hosts.sort();
-                vec![format!("ssh:{}", hosts.join(","))]
-            }
+            Provider::Ssh(hosts) => vec![ssh::describe(hosts)],
             Provider::Slurm(options) => Shape::requested(options).words(),
             Provider::Kubernetes(pods) => pods.words(),
             Provider::Peers(_) | Provider::LoginNode => Vec::new(),
         }
     }
 
-    /// Asks the user's tools for their defaults. Returns a provider that no longer depends on them, and the complete description.
-    pub fn resolve(&self) -> (Provider, Vec<String>) {
+    /// Asks the user's tools for their defaults. Returns a provider that no longer depends on them, and what it stands for.
+    pub fn resolve(&self, submitter: Submitter) -> (Provider, Identity) {
         match self {
-            Provider::Slurm(options) => (self.clone(), Shape::resolved(options).words()),
-            Provider::Kubernetes(pods) => {
-                let pinned = Provider::Kubernetes(Box::new(pods.in_current_context()));
-                (pinned.clone(), pinned.words())
+            Provider::Ssh(names) => {
+                let (distinct, identity) = ssh::identify(names);
+                (Provider::Ssh(distinct), identity)
             }
-            Provider::Ssh(_) | Provider::Peers(_) | Provider::LoginNode => (self.clone(), self.words()),
+            Provider::Slurm(options) => (self.clone(), slurm_shape::identify(options, submitter)),
+            Provider::Kubernetes(pods) => {
+                let (pinned, identity) = pods.identify();
+                (Provider::Kubernetes(Box::new(pinned)), identity)
+            }
+            Provider::Peers(_) | Provider::LoginNode => (self.clone(), Identity::default()),
         }
     }
 

@@ -1,5 +1,6 @@
 //! The nodes of a Slurm allocation, with one job step on each.
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
@@ -7,13 +8,14 @@ use std::time::{Duration, Instant};
 
 use crossbeam_channel::RecvTimeoutError;
 use rustix::process::{Pid, Signal, kill_process};
-use splay_common::failure::Failure;
+use splay_common::failure::{Failure, print_status};
 
 use super::{Allocation, Host, Lease, POLL_INTERVAL, detached, output_of, start_error};
+use crate::identity::AllocatedNodes;
 
 /// The command of salloc. It reports the allocation, and keeps it until its input ends.
-const HOLDER: &str =
-    r#"echo "allocated $SLURM_JOB_ID $SLURM_JOB_NODELIST $SLURM_WORKING_CLUSTER"; exec cat >/dev/null"#;
+const HOLDER: &str = r#"echo "allocated $SLURM_JOB_ID $SLURM_JOB_NODELIST $SLURM_JOB_PARTITION $SLURM_WORKING_CLUSTER"
+exec cat >/dev/null"#;
 
 /// Work stops this long before the time limit, or after three quarters of a short allocation.
 const DELIVERY_TIME: Duration = Duration::from_secs(60);
@@ -25,6 +27,7 @@ const WORKING_CLUSTER: &str = "SLURM_WORKING_CLUSTER";
 pub struct Job {
     id: String,
     nodes: String,
+    pub partition: Option<String>,
     working_cluster: Option<String>,
 }
 
@@ -33,13 +36,44 @@ impl Job {
     pub fn current() -> Option<Job> {
         let variable = |name| std::env::var(name).ok();
         let (id, nodes) = (variable("SLURM_JOB_ID")?, variable("SLURM_JOB_NODELIST")?);
-        Some(Job { id, nodes, working_cluster: variable(WORKING_CLUSTER) })
+        let partition = variable("SLURM_JOB_PARTITION");
+        Some(Job { id, nodes, partition, working_cluster: variable(WORKING_CLUSTER) })
     }
 
     /// Reads the output of [`HOLDER`].
     fn parse(line: &str) -> Option<Job> {
-        let mut words = line.strip_prefix("allocated ")?.split_whitespace().map(str::to_owned);
-        Some(Job { id: words.next()?, nodes: words.next()?, working_cluster: words.next() })
+        let words = line.strip_prefix("allocated ")?.trim_end().split(' ');
+        let mut words = words.map(|word| if word.is_empty() { None } else { Some(word.to_owned()) });
+        let mut next = || words.next().flatten();
+        Some(Job { id: next()?, nodes: next()?, partition: next(), working_cluster: next() })
+    }
+
+    /// Asks scontrol about jobs or nodes. It prints a line for each.
+    fn show(&self, kind: &str, names: &str) -> Result<String, Failure> {
+        let mut command = Command::new("scontrol");
+        output_of(command.args(["show", kind, names, "--oneliner"]).args(cluster_option(self.cluster())))
+    }
+
+    /// The features that the allocation was requested with.
+    pub fn constraint(&self) -> Option<String> {
+        match self.show("job", &self.id) {
+            Ok(line) => field(&line, "Features"),
+            Err(failure) => {
+                print_status(&format!("warning: can't tell which features this allocation has: {failure}"));
+                None
+            }
+        }
+    }
+
+    fn allocated_nodes(&self) -> Option<AllocatedNodes> {
+        let mut features = BTreeMap::new();
+        // Sites can hide their nodes from users (`PrivateData`). The features are only for the record.
+        if let Ok(lines) = self.show("node", &self.nodes) {
+            for line in lines.lines() {
+                features.extend(field(line, "NodeName").zip(field(line, "ActiveFeatures")));
+            }
+        }
+        Some(AllocatedNodes { partition: self.partition.clone()?, features })
     }
 
     pub fn host_names(&self) -> Result<Vec<String>, Failure> {
@@ -61,6 +95,12 @@ impl Job {
     pub fn cluster(&self) -> Option<&str> {
         self.working_cluster.as_ref()?.split(':').next()
     }
+}
+
+/// Finds `NAME=VALUE` in a line of scontrol.
+pub fn field(line: &str, name: &str) -> Option<String> {
+    let value = line.split_whitespace().find_map(|word| word.strip_prefix(name)?.strip_prefix('='))?;
+    if value == "(null)" { None } else { Some(value.to_owned()) }
 }
 
 /// The cluster that Slurm's commands use by default.
@@ -134,7 +174,7 @@ pub fn allocate(options: &[String], is_interrupted: &dyn Fn() -> bool) -> Result
     let deadline = left.ok().flatten().and_then(|text| parse_time(&text));
     let deadline = deadline.map(|left| Instant::now() + left - DELIVERY_TIME.min(left / 4));
     let hosts = job.host_names()?.iter().map(host).collect();
-    Ok(Allocation { hosts, lease, deadline, ..Allocation::default() })
+    Ok(Allocation { hosts, lease, deadline, allocated: job.allocated_nodes(), ..Allocation::default() })
 }
 
 /// Reads `[[DAYS-]HOURS:]MINUTES:SECONDS`; `None`: there is no limit.

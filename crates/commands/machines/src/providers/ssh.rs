@@ -1,15 +1,21 @@
 //! Machines that the user's `ssh` reaches.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::process::Command;
 
 use rustix::process::Signal;
+use splay_common::failure::print_status;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Host, detached, output_of};
+use crate::identity::Identity;
 
 /// The environment variable with a command that replaces `ssh`, such as `oarsh`.
 const SHELL_VARIABLE: &str = "SPLAY_SSH";
+
+/// How many names are looked up at a time. Each takes a process, and may wait for DNS.
+const CONCURRENT_LOOKUPS: usize = 16;
 
 /// Reads `HOST,HOST` or `@FILE`. A host counts once, because the files of OAR and PBS repeat it for each core.
 pub fn parse(text: &str) -> Result<Vec<String>, String> {
@@ -72,11 +78,87 @@ pub fn host(name: &str) -> Host {
     Host { is_ssh: true, ..Host::new(name, command) }
 }
 
+/// What ssh's configuration says about a name.
+struct Settings(String);
+
+impl Settings {
+    /// `None`: the command that replaces ssh doesn't tell.
+    fn of(name: &str) -> Option<Settings> {
+        output_of(remote_shell().args(["-G", name])).ok().map(Settings)
+    }
+
+    fn get(&self, key: &str) -> Option<&str> {
+        self.0.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(' '))
+    }
+
+    fn addresses(&self) -> Option<impl Iterator<Item = IpAddr>> {
+        Some((self.get("hostname")?, 0).to_socket_addrs().ok()?.map(|found| found.ip()))
+    }
+
+    /// Everything that decides which machine a login reaches. A gateway can choose the machine by the user's name.
+    fn destination(&self, name: &str) -> Option<String> {
+        let mut host = self.get("hostname")?.to_owned();
+        let mut route = String::new();
+        if let Some(jump) = self.get("proxyjump") {
+            route = format!("{jump}/");
+        } else if let Some(command) = self.get("proxycommand") {
+            // The command can depend on the name, and can contain a secret.
+            route = format!("{:08x}/", xxh3_64(format!("{name} {command}").as_bytes()) as u32);
+        } else if let Some(address) = self.addresses().and_then(Iterator::min) {
+            host = address.to_string();
+        }
+        let user = self.get("user").map_or_else(String::new, |user| format!("{user}@"));
+        Some(match self.get("port") {
+            None | Some("22") => format!("{route}{user}{host}"),
+            Some(port) => format!("{route}{user}{host}:{port}"),
+        })
+    }
+}
+
 /// The IPv4 address to which ssh connects for this name.
 pub fn address(name: &str) -> Option<IpAddr> {
-    let settings = output_of(remote_shell().args(["-G", name])).ok()?;
-    let host = settings.lines().find_map(|line| line.strip_prefix("hostname "))?;
-    (host, 0).to_socket_addrs().ok()?.map(|found| found.ip()).find(|ip| ip.is_ipv4() && !ip.is_loopback())
+    Settings::of(name)?.addresses()?.find(|ip| ip.is_ipv4() && !ip.is_loopback())
+}
+
+fn destinations(names: &[String]) -> Vec<String> {
+    let look_up = |name: &String| {
+        let destination = Settings::of(name).and_then(|settings| settings.destination(name));
+        destination.unwrap_or_else(|| name.clone())
+    };
+    std::thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for part in names.chunks(names.len().div_ceil(CONCURRENT_LOOKUPS)) {
+            threads.push(scope.spawn(move || part.iter().map(look_up).collect::<Vec<_>>()));
+        }
+        threads.into_iter().flat_map(|thread| thread.join().expect("a lookup doesn't panic")).collect()
+    })
+}
+
+/// The order of the hosts doesn't matter.
+pub fn describe(hosts: &[String]) -> String {
+    let mut hosts = hosts.to_vec();
+    hosts.sort();
+    format!("ssh:{}", hosts.join(","))
+}
+
+/// Returns the first name of each machine, and what these names stand for.
+pub fn identify(names: &[String]) -> (Vec<String>, Identity) {
+    let mut distinct = Vec::new();
+    let mut first_names: BTreeMap<String, &String> = BTreeMap::new();
+    for (name, destination) in names.iter().zip(destinations(names)) {
+        if let Some(first) = first_names.get(&destination) {
+            print_status(&format!("note: {name} is the same machine as {first}, so it's left out"));
+        } else {
+            first_names.insert(destination, name);
+            distinct.push(name.clone());
+        }
+    }
+    let identity = Identity {
+        resolved: Some(describe(&Vec::from_iter(first_names.into_keys()))),
+        former_name: Some(describe(names)),
+        ..Identity::named(describe(&distinct))
+    };
+    (distinct, identity)
 }
 
 #[cfg(test)]

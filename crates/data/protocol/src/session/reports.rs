@@ -138,6 +138,9 @@ pub struct SplaydInfo {
     /// 1: its instances have the [cores](splay_model::processor::Cores) that a job gives them.
     #[serde(default, skip_serializing_if = "super::orders::is_zero")]
     pub cores: u8,
+    /// 1: it can give more seats to a job with churn that it's already running.
+    #[serde(default, skip_serializing_if = "super::orders::is_zero")]
+    pub more_seats: u8,
     /// 1: it never returns after its end. The controller then forgets it, and gives its join token the use back.
     #[serde(default, skip_serializing_if = "super::orders::is_zero")]
     pub ephemeral: u8,

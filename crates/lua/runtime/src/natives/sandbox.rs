@@ -300,6 +300,12 @@ native! {
         Ok(Return::Values(4))
     }
 
+    /// `no_room()`: a write was refused because the machine lacks room for the job.
+    fn no_room(_cx, _stack) {
+        splay_drivers::system::refused_writes::note_share_used_up();
+        Ok(Return::Values(0))
+    }
+
     /// `result(name)`: the program has created a file under `results/`. Its name, which the folder does not
     /// show, goes to the index that the host reads after the instance has ended.
     fn result(cx, stack) {
@@ -380,6 +386,8 @@ native! {
         stack.new_table(0, 10);
         stack.push_native(stores);
         stack.set_field(-2, c"stores");
+        stack.push_native(no_room);
+        stack.set_field(-2, c"no_room");
         stack.push_native(limit);
         stack.set_field(-2, c"limit");
         stack.push_native(result);

@@ -5,3 +5,6 @@ pub mod clock;
 pub mod file_system;
 pub mod host;
 pub mod memory;
+pub mod refused_writes;
+pub mod signals;
+pub mod stalls;

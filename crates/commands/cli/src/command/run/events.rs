@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use splay_model::churn::{ChurnEvent, ChurnSchedule, NodeAction};
-use splay_model::departure::{Cause, Departure, DepartureKind, Severity};
+use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_protocol::api::{CHURN_NOT_KEPT, JobEvent, JobEventKind, JobState, TIME_LIMIT, scheduled_event};
 use splay_protocol::job_reports::{JobReport, ReportKind, SentRow};
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
@@ -70,7 +70,8 @@ impl Translator {
             }
             JobEventKind::Moved { position, from, .. } => {
                 let text = format!("the instances of {from} start again elsewhere, without their files");
-                kinds.push(departed(position, Departure::warning(Cause::Machine, text)));
+                let departure = Departure::warning(Cause::Machine, text).of_kind(DepartureKind::Disturbance);
+                kinds.push(departed(position, departure));
                 if !from.is_empty() {
                     let mishap = format!("{from} lost its instances");
                     if !self.outcome.mishaps.contains(&mishap) {
@@ -80,9 +81,12 @@ impl Translator {
                 }
             }
             JobEventKind::Note { text } => {
-                let severity =
-                    if text.starts_with(CHURN_NOT_KEPT) { Severity::Flaw } else { Severity::Warning };
-                kinds.push(departed(0, Departure::new(severity, Cause::Unknown, text)));
+                let departure = if text.starts_with(CHURN_NOT_KEPT) {
+                    Departure::flaw(Cause::Machine, text)
+                } else {
+                    Departure::warning(Cause::Unknown, text)
+                };
+                kinds.push(departed(0, departure));
             }
         }
         kinds.into_iter().map(|what| Event { at, what }).collect()
@@ -249,14 +253,17 @@ mod tests {
 
     #[test]
     fn churn_that_was_not_kept_is_a_flaw() {
-        for (text, severity) in [(CHURN_NOT_KEPT, Severity::Flaw), ("another note", Severity::Warning)] {
+        for departure in [
+            Departure::flaw(Cause::Machine, CHURN_NOT_KEPT),
+            Departure::warning(Cause::Unknown, "another note"),
+        ] {
             let mut translator = Translator::new(0.0, 1, None);
             let events = translator.event(JobEvent {
                 number: 1,
                 at: 1.0,
-                what: JobEventKind::Note { text: text.to_owned() },
+                what: JobEventKind::Note { text: departure.to_string() },
             });
-            assert_eq!(events[0].what, departed(0, Departure::new(severity, Cause::Unknown, text)));
+            assert_eq!(events[0].what, departed(0, departure));
         }
     }
 }

@@ -265,7 +265,9 @@ impl FollowedJob<'_> {
         if let Some(text) = violation.and_then(|violation| self.conditions.silence_before(violation.at))
             && outcome.mishaps.is_empty()
         {
-            tell(&Departure::warning(Cause::Machine, format!("{text}, shortly before the violation")));
+            let departure =
+                Departure::warning(Cause::Machine, format!("{text}, shortly before the violation"));
+            tell(&departure.of_kind(DepartureKind::Disturbance));
             outcome.mishaps.push(text);
         }
         if let Some(departure) = mixed_releases(job) {

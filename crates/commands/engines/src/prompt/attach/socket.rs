@@ -47,7 +47,8 @@ impl RunSocket {
 
     fn in_temporary_folder(results: &Path) -> Result<RunSocket, Failure> {
         let runtime = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
-        let root = runtime.filter(|path| path.is_dir()).unwrap_or_else(std::env::temp_dir);
+        let root =
+            runtime.filter(|path| path.is_absolute() && path.is_dir()).unwrap_or_else(std::env::temp_dir);
         // `create` fails if the folder exists, so that no folder of another user is used.
         let folder = root.join(format!("splay-{:016x}", rand::random::<u64>()));
         let made = DirBuilder::new().mode(0o700).create(&folder);

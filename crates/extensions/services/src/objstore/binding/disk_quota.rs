@@ -59,6 +59,7 @@ impl Space for StoreQuota {
             }
             if !disk.count_for_job(bytes) {
                 // The machine has refused, and not the quota.
+                splay_drivers::system::refused_writes::note_share_used_up();
                 self.refused.set(0);
                 return false;
             }
