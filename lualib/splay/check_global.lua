@@ -161,7 +161,7 @@ end
 
 ---@param name string
 ---@param condition fun(nodes: table[]): any, any?
-function M.watch(name, condition) core.look(judge, name, condition, "global") end
+function M.watch(name, condition) core.look(judge, name, condition) end
 
 -- Splits the nodes into those of the core and the others.
 ---@param nodes table[]

@@ -52,8 +52,7 @@ M.l_o = l_o
 ---@field socket table
 ---@field thread string?
 ---@field active integer number of connections currently being handled
----@field accepted integer number of connections so far
----@field clients table<integer, { socket: table, thread: string }> by the connection's number
+---@field clients table<table, string> handler threads, keyed by socket
 ---@field free table event that fires when a connection closes
 
 ---@type splay.net.Server[]
@@ -114,11 +113,11 @@ local function wait_for_place(server, max)
   while server.active >= max do
     if not events.wait(server.free, 1) then
       -- A thread that another one kills does not report its end.
-      for number, client in pairs(server.clients) do
-        if events.dead(client.thread) then
-          server.clients[number] = nil
+      for sock, thread in pairs(server.clients) do
+        if events.dead(thread) then
+          server.clients[sock] = nil
           server.active = server.active - 1
-          client.socket:close()
+          sock:close()
         end
       end
     end
@@ -126,18 +125,16 @@ local function wait_for_place(server, max)
 end
 
 local function serve(server, sock, handler, keep_open)
-  local number = server.accepted + 1
-  server.accepted, server.active = number, server.active + 1
-  local thread = events.thread(function()
+  server.active = server.active + 1
+  server.clients[sock] = events.thread(function()
     handle(handler, sock)
     if not keep_open then sock:close() end
-    if server.clients[number] then
-      server.clients[number] = nil
+    if server.clients[sock] then
+      server.clients[sock] = nil
       server.active = server.active - 1
     end
     events.fire(server.free)
   end)
-  server.clients[number] = { socket = sock, thread = thread }
 end
 
 local function accept_loop(server, handler, max, filter, keep_open)
@@ -204,7 +201,7 @@ function M.server(port, handler, max, filter, backlog)
   if not listener then return nil, reason end
   listener:settimeout(nil)
   local server = {
-    port = port, ip = ip, socket = listener, active = 0, accepted = 0, clients = {}, free = {},
+    port = port, ip = ip, socket = listener, active = 0, clients = {}, free = {},
   }
   server.thread = events.thread(function()
     accept_loop(server, handler, tonumber(max), filter, keep_open)
@@ -233,9 +230,9 @@ function M.stop_server(port, kill_clients)
         local clients = server.clients
         server.clients, server.active = {}, 0
         local own = tostring(coroutine.running())
-        for _, client in pairs(clients) do
-          client.socket:close()
-          if client.thread ~= own then events.kill(client.thread) end
+        for sock, thread in pairs(clients) do
+          sock:close()
+          if thread ~= own then events.kill(thread) end
         end
       end
     end

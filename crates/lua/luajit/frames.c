@@ -2,7 +2,8 @@
  *
  * A prompt and the `where` of a fault can use the locals of a program's file. A large simulation can't afford a coroutine for
  * each main chunk, so it saves the variables in an array and lets the chunk return. A variable that a closure uses can still
- * change after that, so the array holds its upvalue rather than its value. Lua code must never see such an array.
+ * change after that, so the array holds its upvalue rather than its value. Only `debug.getregistry` can show such an array
+ * to a program.
  *
  * src/frames.rs declares and describes these functions. */
 

@@ -77,7 +77,8 @@ void extract(void) {
 
   CONSTANT(u32, SPLAY_HASH_SHARED) CONSTANT(u32, SPLAY_HASH_BY_ADDRESS)
   FIELD(SplayCounters, keys) FIELD(SplayCounters, printed) FIELD(SplayCounters, instance) SIZE(SplayCounters)
-  FIELD(SplayKeys, counters) FIELD(SplayKeys, own) FIELD(SplayKeys, function_hash) SIZE(SplayKeys)
+  FIELD(SplayKeys, counters) FIELD(SplayKeys, own) FIELD(SplayKeys, function_hash) FIELD(SplayKeys, next_wrapper)
+  SIZE(SplayKeys)
 
   FIELD(global_State, gc) FIELD(global_State, attempted_traces) SIZE(PRNGState)
 }

@@ -41,6 +41,8 @@ typedef struct SplayKeys {
   uint32_t function_hash;
   /* The seed was given, rather than drawn in secret. */
   uint32_t is_simulated;
+  /* A function that is the same as `next`, except for tables with this metatable. Loops can treat it as `next`. */
+  const void *next_wrapper, *wrapped_metatable;
 } SplayKeys;
 
 /* The hash of an object that several instances may use. Any counter would give it a hash that depends on which of them
@@ -59,11 +61,16 @@ typedef struct SplayKeys {
  * the last segment, which no value equals. */
 #define splay_dead_key(hash) ((uint64_t)(LJ_KEYINDEX - 1) << 32 | (hash))
 
-/* Letters for the mode of `lua_loadx`. A program's main chunk makes no tail calls, so that its locals last as long as it
- * runs (see frames.c). Stock bytecode is what LuaJIT compiles without this patch. */
+/* A letter for the mode of `lua_loadx`: the main chunk makes no tail calls, so that its locals last as long as the program
+ * runs (see frames.c). */
 #define SPLAY_MODE_PROGRAM 'P'
-#define SPLAY_MODE_STOCK 'S'
-#define splay_has_mode(lexer, letter) ((lexer)->mode && strchr((lexer)->mode, letter))
+
+/* A `pairs` loop continues from its last slot if its iterator is `next`, and from its last key otherwise. The two differ
+ * once keys are added. Stock LuaJIT switches a loop to keys for good when it first meets another iterator, which would let one
+ * instance change the others. Here each pass through the loop chooses for itself, and the compiler leaves mixed loops alone.
+ * This tells whether the ITERL at `pc` ends such a loop. */
+#define splay_ends_walk(pc) \
+  ((bc_op(*(pc)) == BC_ITERL || bc_op(*(pc)) == BC_IITERL) && bc_op((pc)[bc_j(*(pc))]) == BC_ISNEXT)
 
 /* In a simulation, the compiler skips the few optimizations that can give a different result from the interpreter. */
 #define splay_must_match_interpreter(J) (J2G(J)->keys.is_simulated)

@@ -38,12 +38,16 @@ pub struct Keys {
     /// The hash that new functions start with: 0 or `SPLAY_HASH_SHARED`.
     pub function_hash: Cell<u32>,
     is_simulated: u32,
+    /// A function that `pairs` loops may treat as `next`, except for tables with `wrapped_metatable`. Both must stay alive.
+    pub next_wrapper: Cell<*const c_void>,
+    pub wrapped_metatable: Cell<*const c_void>,
 }
 
 assert_layout!(Keys {
     counters: SplayKeys_counters,
     own: SplayKeys_own,
     function_hash: SplayKeys_function_hash,
+    next_wrapper: SplayKeys_next_wrapper,
 } size = SplayKeys_SIZE);
 
 unsafe extern "C-unwind" {

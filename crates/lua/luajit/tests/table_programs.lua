@@ -71,6 +71,11 @@ local walks = {
   function(t) for _, v in pairs(t) do note(v) coroutine.yield() end end,
   function(t) for _, v in next, t do note(v) coroutine.yield() end end,
   function(t)
+    -- The same loop goes by key in some passes.
+    local next = r(8) == 1 and function(...) return next(...) end or next
+    for _, v in next, t do note(v) if r(4) == 1 then coroutine.yield() end end
+  end,
+  function(t)
     for _, v in pairs(t) do
       -- The compiler can't compile a closure, so it gives up on this loop.
       note((function() return v end)())

@@ -15,8 +15,7 @@ const DEBUGGING: &[&str] = &[
     "events.synchronize(function() end)",
     "check.converges('same', 100)",
     "check.converges('goal', 100, function() return true end)",
-    "local net = require 'splay.net' net.server(30000, function() end) \
-     net.client({ ip = job.me.ip, port = 30000 }, function() end) events.sleep(1)",
+    "require('splay.dht').closest({ { id = 1 }, { id = 2 } }, 1, 1, math.max)",
     "newproxy(true)",
 ];
 

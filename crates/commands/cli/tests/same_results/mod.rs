@@ -1,5 +1,6 @@
 //! Things that must not change a result: the engine, the sandbox, the size, the collector, observers and further checks.
 
+mod compiled_code;
 mod file_locals;
 mod heaps;
 mod job_fields;

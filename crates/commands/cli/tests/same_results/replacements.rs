@@ -70,3 +70,25 @@ fn a_library_keeps_the_functions_that_it_found_when_it_was_required() {
         if job.position == 1 then type(1) end";
     assert_honoured(&Workspace::new(), source);
 }
+
+#[test]
+fn a_library_that_is_set_up_once_warns_of_a_replacement_that_it_would_have_used() {
+    let replace = |name| format!("local original = {name} {name} = function(...) return original(...) end");
+    let require = "require 'splay.messages'";
+    for (source, warns) in [
+        (format!("{} {require}", replace("setmetatable")), true),
+        (format!("if job.position == 2 then {} end {require}", replace("setmetatable")), true),
+        (format!("{require} {}", replace("setmetatable")), false),
+        (format!("{} {require}", replace("os.time")), false),
+    ] {
+        let workspace = Workspace::with(&source);
+        let said =
+            Outcome::of(workspace.splay(&["sim", "app.lua", "-n3", "--lua-states=shared"])).ended(0).err;
+        assert_eq!(
+            said.contains("ignores the program's replacement for `setmetatable`"),
+            warns,
+            "{source}: {said}"
+        );
+        assert_eq!(said.contains("warning"), warns, "{source}: {said}");
+    }
+}

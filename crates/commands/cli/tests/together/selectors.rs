@@ -103,6 +103,7 @@ fn an_error_fails_the_run() {
     for (code, status, error) in [
         ("log:is_laeder()", 1, "attempt to call method 'is_laeder'"),
         ("job.position == 4 and error('boom')", 1, "boom"),
+        ("cuont > 1", 1, "no global or top-level local called `cuont`"),
         ("events.sleep(1)", 1, "where `events.sleep(1)`: "),
         ("x = 1", 4, "script:1:7: where:1:"),
         ("false) or (true", 4, "script:1:7: where:1:"),

@@ -181,6 +181,7 @@ impl Instance {
         // Before the other libraries, which keep the standard functions that they find.
         if cx.has_partial_job() {
             libraries::run_library(stack, "splay.partial_job")?;
+            super::partial_job::declare_next_wrapper(stack);
         }
         if cx.member.is_some() {
             libraries::run_library(stack, "splay.shared_state")?;

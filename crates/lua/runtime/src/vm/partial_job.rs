@@ -26,6 +26,19 @@ impl Ctx {
     }
 }
 
+/// Tells LuaJIT that the global `next` only differs from its own for a partial table, so that `for k in next, t` continues in the
+/// same way at every size.
+pub(super) fn declare_next_wrapper(stack: Stack) {
+    stack.global(c"next");
+    stack.keys().next_wrapper.set(stack.pointer(-1));
+    stack.store_for_all();
+}
+
+/// The same for the metatable of partial tables, which is on top and which the registry keeps.
+pub(crate) fn declare_partial_metatable(stack: Stack) {
+    stack.keys().wrapped_metatable.set(stack.pointer(-1));
+}
+
 /// Completes the value at an index if it is a partial `job`.
 pub(super) fn complete_job(stack: Stack, index: i32) {
     let (index, top) = (stack.absolute(index), stack.top());

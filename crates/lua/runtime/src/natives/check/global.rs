@@ -187,17 +187,17 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `look(judge, name, condition, kind, field)`: adds a condition over the states of all instances. `kind` is "global", or
-    /// names a [`Comparison`].
+    /// `look(judge, name, condition, comparison, field)`: adds a condition over the states of all instances. Without a
+    /// [`Comparison`], it sees all of them after every change.
     pub(super) fn look(cx, stack) {
         let checks = cx.extension::<GlobalChecks>();
         stack.check_function(3)?;
-        let comparison = match text(stack, 4)?.as_str() {
-            "global" => None,
-            "goal" => Some(Comparison::Goal),
-            "agreement" => Some(Comparison::Agreement),
-            "updates" => Some(Comparison::Updates),
-            other => return Err(format!("unknown kind of condition `{other}`").into()),
+        let comparison = match stack.text(4).as_deref() {
+            None => None,
+            Some("goal") => Some(Comparison::Goal),
+            Some("agreement") => Some(Comparison::Agreement),
+            Some("updates") => Some(Comparison::Updates),
+            Some(other) => return Err(format!("unknown comparison `{other}`").into()),
         };
         if let Some(comparison) = comparison {
             let reader = Reader::new(comparison, stack.text(5));

@@ -17,7 +17,7 @@ use super::{changed_lists, push_me, push_node, reported_lists};
 use crate::native;
 use crate::natives::function_table;
 use crate::vm::raw::layout::{FieldUse, use_of_field};
-use crate::vm::{Ctx, LuaType, PARTIAL_JOB, Return, Stack, WorkerTotals};
+use crate::vm::{Ctx, LuaType, PARTIAL_JOB, Return, Stack, WorkerTotals, declare_partial_metatable};
 
 /// An instance with at most this many entries is not to blame for the memory of the lists.
 const FEW_ENTRIES: u64 = 64;
@@ -220,6 +220,7 @@ pub(super) fn install(cx: &Ctx, stack: Stack) {
         stack.push_str(PARTIAL_JOB);
         stack.set_field(-2, c"__metatable");
     }));
+    declare_partial_metatable(stack);
     stack.set_metatable(-2);
 }
 

@@ -47,9 +47,12 @@ impl Instance {
             // SAFETY: the state is open.
             unsafe { ffi::lua_sethook(cx.main, None, 0, 0) };
             if !has_returned {
-                return Err(stack
-                    .text(-1)
-                    .unwrap_or_else(|| format!("the error is a {}", stack.type_name(-1))));
+                let mut error =
+                    stack.text(-1).unwrap_or_else(|| format!("the error is a {}", stack.type_name(-1)));
+                for name in unknown_names {
+                    error += &format!("; the node has no global or top-level local called `{name}`");
+                }
+                return Err(error);
             }
             Ok(Outcome { matches: stack.truth(-1), unknown_names })
         };

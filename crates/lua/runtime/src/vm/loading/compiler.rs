@@ -54,7 +54,7 @@ impl Program {
         if self.precompiled {
             return self.bytecode.clone();
         }
-        compile_as(ChunkKind::Stock, &format!("@{}", self.name), &self.text).expect("it has compiled before")
+        compile_as(ChunkKind::Module, &format!("@{}", self.name), &self.text).expect("it has compiled before")
     }
 }
 

@@ -53,13 +53,11 @@ unsafe extern "C-unwind" {
     ) -> c_int;
 }
 
-/// What a chunk is compiled for. `keys.h` in `splay-luajit` has the differences.
+/// What a chunk is compiled for. See `SPLAY_MODE_PROGRAM` in `keys.h` of `splay-luajit`.
 #[derive(Debug, Clone, Copy)]
 pub enum ChunkKind {
     Module,
     Program,
-    /// The bytecode of an unpatched LuaJIT.
-    Stock,
 }
 
 /// Compiles Lua source to LuaJIT bytecode with line information, on a state that is used for nothing else. The error is
@@ -72,7 +70,6 @@ pub fn compile(stack: Stack, name: &str, source: &[u8], kind: ChunkKind) -> Resu
     let mode = match kind {
         ChunkKind::Module => c"bt",
         ChunkKind::Program => c"btP",
-        ChunkKind::Stock => c"btS",
     };
     // SAFETY: the state is valid, and the source has this length.
     let status = unsafe {

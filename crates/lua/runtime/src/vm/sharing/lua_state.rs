@@ -153,6 +153,14 @@ impl Ctx {
         stack.stored(member.library_tables(stack));
         stack.push_value(1);
         stack.raw_get(3);
+        if let (Some(standard), Some(library)) = (member.standard(), stack.bytes(1))
+            && library.starts_with(b"splay.")
+        {
+            if stack.is_nil(-1) {
+                standard.note_setup(stack, &library);
+            }
+            standard.check_setup(self, member, stack, &library);
+        }
         if !stack.is_nil(-1) {
             return Ok(());
         }

@@ -510,6 +510,9 @@ native! {
                 stack.stored(member.library_tables(stack));
                 stack.push_value(1);
                 stack.raw_get(2);
+                if !has_module(cx, stack, name) {
+                    standard.check_setup(cx, member, stack, name);
+                }
                 let needs_own = !member.globals.borrows.get() || cx.setup.loans.inspects_modules.get();
                 // The instance that loaded the module first must keep getting the same table.
                 if !stack.is_nil(3) && (needs_own || has_module(cx, stack, name)) {

@@ -198,7 +198,15 @@ impl Function {
     /// # Safety
     /// The function is alive.
     pub(in crate::vm) unsafe fn visit_globals(&self, visit: &mut dyn FnMut(Slot, GlobalUse)) {
-        self.prototype().visit_globals(visit);
+        self.prototype().visit_globals(true, visit);
+    }
+
+    /// The same, but without the functions that it makes.
+    ///
+    /// # Safety
+    /// The function is alive.
+    pub(in crate::vm) unsafe fn visit_own_globals(&self, visit: &mut dyn FnMut(Slot, GlobalUse)) {
+        self.prototype().visit_globals(false, visit);
     }
 }
 
@@ -248,7 +256,7 @@ impl Prototype {
     }
 
     /// See [`Function::visit_globals`].
-    fn visit_globals(&self, visit: &mut dyn FnMut(Slot, GlobalUse)) {
+    fn visit_globals(&self, with_children: bool, visit: &mut dyn FnMut(Slot, GlobalUse)) {
         let (code, mut children) = (self.code(), self.children());
         for (at, &[operation, register, low, high]) in code.iter().enumerate() {
             let name = || self.string(u16::from_le_bytes([low, high]).into());
@@ -258,7 +266,9 @@ impl Prototype {
                 }
                 (GGET, _) => visit(name(), GlobalUse::Read),
                 (GSET, _) => visit(name(), GlobalUse::Write),
-                (FNEW, _) => children.next().into_iter().for_each(|child| child.visit_globals(visit)),
+                (FNEW, _) if with_children => {
+                    children.next().expect("each FNEW has one").visit_globals(true, visit);
+                }
                 _ => {}
             }
         }

@@ -4,11 +4,16 @@
 //! call the original. Lua doesn't report such an assignment. But it needs code that names the global, or a way to all globals
 //! such as `_G`, and SPLAY sees both before they run. From then on, the libraries' table leaves that name out, and its metatable
 //! looks it up in the running instance instead. That's correct whether or not the assignment ever happens, and only a little slower.
+//!
+//! A few libraries are set up only once for all instances. If an instance has replaced a function that this setup reads, the run warns.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ffi::c_int;
 
-use super::StandardGlobals;
+use mlua::ffi;
+use rustc_hash::FxHashMap;
+
+use super::{StandardGlobals, push_raw_global};
 use crate::vm::ctx::Ctx;
 use crate::vm::raw::layout::{GlobalUse, Slot};
 use crate::vm::raw::stack::{LuaType, Stack};
@@ -25,6 +30,8 @@ pub(super) struct Replacements {
     direct_index: Cell<Option<Slot>>,
     /// See [`StandardGlobals::with_originals`].
     shows_originals: Cell<bool>,
+    /// By the name of a library that all instances share: the globals that its setup reads.
+    setups: RefCell<FxHashMap<Vec<u8>, Vec<(Slot, GlobalUse)>>>,
 }
 
 impl Replacements {
@@ -39,6 +46,7 @@ impl Replacements {
             native_index,
             direct_index: Cell::new(None),
             shows_originals: Cell::new(false),
+            setups: RefCell::default(),
         }
     }
 }
@@ -115,6 +123,82 @@ impl StandardGlobals {
     pub(super) fn is_loaded_late(&self, member: &SharedInstance, library: &[u8]) -> bool {
         let mut base = super::BASE_LIBRARIES.iter().chain(&["splay.base", "splay.lazy"]);
         self.shows_originals() || member.globals.has_base.get() && base.any(|name| name.as_bytes() == library)
+    }
+
+    /// Notes what `common(library, make)` reads, which is the running native function. The state keeps the libraries' code.
+    pub fn note_setup(&self, stack: Stack, library: &[u8]) {
+        let top = stack.top();
+        // SAFETY: the record is plain data. The caller's function is pushed.
+        unsafe {
+            let mut caller: ffi::lua_Debug = std::mem::zeroed();
+            if ffi::lua_getstack(stack.raw(), 1, &mut caller) == 1 {
+                ffi::lua_getinfo(stack.raw(), c"f".as_ptr(), &mut caller);
+            }
+        }
+        stack.push_value(2);
+        let mut uses = Vec::new();
+        for function in (top + 1..=stack.top()).filter(|index| !stack.is_native(*index)) {
+            let function = stack.slot(function).and_then(Slot::function).expect("both are functions");
+            // SAFETY: the stack keeps the function alive.
+            unsafe { (*function).visit_own_globals(&mut |name, used| uses.push((name, used))) };
+        }
+        stack.set_top(top);
+        self.replacements.setups.borrow_mut().insert(library.to_vec(), uses);
+    }
+
+    /// Warns if the instance is about to get a shared library whose setup would have used one of its replacements.
+    pub fn check_setup(&self, cx: &Ctx, member: &SharedInstance, stack: Stack, library: &[u8]) {
+        if self.replacements.places.get() == 0 || self.shows_originals() {
+            return;
+        }
+        let setups = self.replacements.setups.borrow();
+        let mut uses = setups.get(library).into_iter().flatten();
+        let Some(name) = uses.find_map(|(name, used)| self.replaced_name(cx, member, stack, *name, *used))
+        else {
+            return;
+        };
+        cx.warn("replaced standard function", || {
+            format!(
+                "the instances share one Lua state, so `{}` ignores the program's replacement for `{name}`; require it \
+                 first, or use --lua-states separate",
+                String::from_utf8_lossy(library)
+            )
+        });
+    }
+
+    /// The name of the standard function in a use of a global, if the instance has replaced it.
+    fn replaced_name(
+        &self,
+        cx: &Ctx,
+        member: &SharedInstance,
+        stack: Stack,
+        name: Slot,
+        used: GlobalUse,
+    ) -> Option<String> {
+        let place = *self.places.get(&name.address())?;
+        if !member.globals.has(place) || !stack.reserve(6) {
+            return None;
+        }
+        let top = stack.top();
+        // SAFETY: the state keeps the standard globals and the libraries' names.
+        let push = |slot| unsafe { stack.push_slot(slot) };
+        push(name);
+        let mut text = stack.text(-1)?;
+        push(self.values[place].1);
+        push_raw_global(cx, stack, name);
+        if let GlobalUse::Field(field) = used
+            && [top + 2, top + 3].iter().all(|table| stack.kind(*table) == LuaType::Table)
+        {
+            push(field);
+            text = format!("{text}.{}", stack.text(-1)?);
+            for table in [top + 2, top + 3] {
+                push(field);
+                stack.raw_get(table);
+            }
+        }
+        let is_replaced = stack.kind(-2) == LuaType::Function && !stack.raw_equal(-2, -1);
+        stack.set_top(top);
+        is_replaced.then_some(text)
     }
 
     pub(super) fn shows_originals(&self) -> bool {
