@@ -204,7 +204,8 @@ local function main()
   channel:wait_ready()
   events.sleep(2 * p.heartbeat) -- the meshes settle
   if p.sample then return sample() end
-  if job.position % 2 == 1 then leave(VOTES) end
+  -- A topic needs two subscribers, or one of them publishes to nobody.
+  if job.position % 2 == 1 and (job.total or #job.nodes) > 3 then leave(VOTES) end
   local crash_time = p.crash > 0 and 5 * p.heartbeat or 0
   cli.crash(p.crash, crash_time)
   events.sleep(crash_time)

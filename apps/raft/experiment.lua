@@ -65,11 +65,14 @@ local function await_leader(term)
   end
 end
 
+-- The server answers before it stops.
 function crash_with_leader(term)
-  raft.stop()
-  await_leader(term)
-  events.sleep(raft.timeout) -- the old leader takes its measures first
-  raft.start()
+  events.thread(function()
+    raft.stop()
+    await_leader(term)
+    events.sleep(raft.timeout) -- the old leader takes its measures first
+    raft.start()
+  end)
 end
 
 -- Sends the last heartbeat to all followers at once. It brings an entry to all but `short` of
@@ -149,7 +152,7 @@ local digests = {} -- by index: the digest of all entries up to it
 local leaders = {} -- by term
 local snapshots_installed = 0
 local elected = check.history("leaders", "map")
-local answers = check.history("answers", "map")
+local answers -- a history, in the runs whose clients record one
 
 -- State machine safety: an applied entry never changes.
 local function saw_digest(index, digest)
@@ -356,6 +359,7 @@ function M.run(parameters, server)
   run_time = 100 * p.period + (job.total or #job.nodes) / 20
   if p.clients > 0 then return start_load() end
   if p.elections then return start_elections() end
+  answers = check.history("answers", "map")
   cli.crash(p.crash, run_time / 4)
   if job.position == 1 then events.thread(inject_faults) end
   local limit = 4 * run_time + 60 * raft.timeout + 4 * raft.spread

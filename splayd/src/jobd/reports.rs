@@ -21,7 +21,7 @@ use splay_protocol::log_lines::LineKind;
 use splay_protocol::sample_line::SampleLine;
 use splay_protocol::session::{Ending, UsageTotals};
 use splay_runtime::host::{
-    FileNote, FileNotes, INSTANCE_CONTINUES, OutputStream, Report, ResourceUsage, Sample,
+    FileNote, FileNotes, INSTANCE_CONTINUES, OutputStream, ProgramSeed, Report, ResourceUsage, Sample,
 };
 
 use super::WriterMessage;
@@ -270,24 +270,17 @@ impl ReportWriter {
     fn after_line(&mut self, at_us: u64, position: u32, result: LineResult) {
         if let LineResult::FirstOverLimit(reached) = result {
             let allowed = self.limits.max_log_bytes;
-            self.report_limit(position, at_us, "max_log_bytes", (allowed, reached), false);
+            self.report_limit(position, at_us, "max_log_bytes", (allowed, reached));
         }
         if self.output.is_full() {
             self.flush();
         }
     }
 
-    fn report_limit(&self, position: u32, at_us: u64, limit: &str, figures: (u64, u64), ended: bool) {
+    fn report_limit(&self, position: u32, at_us: u64, limit: &str, figures: (u64, u64)) {
         let (allowed, reached) = figures;
         let limit = limit.to_owned();
-        self.send(FromJobd::Limit(LimitReport {
-            position,
-            at_us,
-            limit,
-            allowed,
-            reached,
-            ended: ended.into(),
-        }));
+        self.send(FromJobd::Limit(LimitReport { position, at_us, limit, allowed, reached, ended: 0 }));
     }
 
     /// Converts a report of the runtime into messages.
@@ -329,11 +322,7 @@ impl ReportWriter {
                 }
                 if cut {
                     let allowed = u64::from(self.limits.slice_milliseconds);
-                    self.report_limit(instance, at, "slice_milliseconds", (allowed, allowed), false);
-                }
-                if error.contains("(error: not enough memory)") {
-                    let allowed = self.limits.max_memory_bytes;
-                    self.report_limit(instance, at, "max_memory_bytes", (allowed, allowed), false);
+                    self.report_limit(instance, at, "slice_milliseconds", (allowed, allowed));
                 }
             }
             Report::Viewed { instance, at, view } => self.add_view(instance, micros(at), *view),
@@ -366,11 +355,14 @@ impl ReportWriter {
             Report::Departure { instance, at, departure } => {
                 self.add_departure(micros(at), instance, *departure)
             }
+            Report::Seeded { instance, at, seed: ProgramSeed { bits, is_from_clock } } => {
+                self.add_report(micros(at), instance, ReportKind::Seeded { bits, is_from_clock });
+            }
             Report::Limit { instance, at, limit, allowed, reached } => {
                 let at = micros(at);
                 let text = format!("[splayd] {limit}: {allowed} allowed, {reached} refused");
                 self.output.add_system_line(at, instance, &text);
-                self.report_limit(instance, at, limit, (allowed, reached), false);
+                self.report_limit(instance, at, limit, (allowed, reached));
             }
             Report::Ended { instance, at, reason, usage, .. } => {
                 self.instance_ended(instance, micros(at), reason, &usage);

@@ -55,7 +55,8 @@ fn check(test: &str) {
         command.timeout(Duration::from_secs(300));
         Outcome::of(command).ended(0)
     };
-    assert!(run(&["--quick"]).err.contains("values within"));
+    let outcome = run(&["--quick"]);
+    assert!(outcome.err.contains("values within") && !outcome.err.contains("warning"), "{outcome:#?}");
     assert!(run(&["--quick", "--control"]).err.contains("as it should"));
 }
 

@@ -246,6 +246,9 @@ fn run(page: &Page) -> Result<(), String> {
                 } else {
                     transcript::same(&block.text, &printed)
                 };
+                if let Some(warning) = transcript::unshown_warning(&block.text, &printed) {
+                    return Err(at(format!("the page doesn't show `{warning}`")));
+                }
                 let commands = &page.blocks[index - 1].text;
                 let is_simulated = commands.contains("splay sim") && !commands.contains("splay run");
                 if !matches || (is_simulated && transcript::other_time(&block.text, &printed).is_some()) {

@@ -77,6 +77,7 @@ mod snapshot;
 mod steps;
 mod stray_files;
 mod support;
+mod surprises;
 mod swarm;
 mod test;
 mod testbed;

@@ -211,10 +211,12 @@ fn warnings_reach_the_summary() {
     submit(&workspace, "-n 1").ended(0);
     let left =
         "the instances wrote `hops.csv`, but only files under results/ are copied back from other machines";
-    assert_eq!(workspace.summary()["warnings"], json!([left]));
+    assert_eq!(workspace.summary()["departures"][0]["happened"], left);
     let workspace = program("check.converges('all', 5)");
     let outcome = workspace.run(2, &[]).ended(0);
-    let warnings: Vec<String> = serde_json::from_value(workspace.summary()["warnings"].clone()).unwrap();
+    let summary = workspace.summary();
+    let departures = summary["departures"].as_array().unwrap();
+    let warnings: Vec<&str> = departures.iter().map(|one| one["happened"].as_str().unwrap()).collect();
     assert!(warnings.iter().any(|text| text.contains("only a simulation sees")), "{warnings:?}");
     assert!(warnings.iter().all(|text| outcome.err.contains(text)), "{outcome:#?}");
 }

@@ -11,6 +11,7 @@ mod compare;
 mod comparison;
 mod counted;
 mod decimal;
+mod departures;
 mod design;
 mod drops;
 mod engine;

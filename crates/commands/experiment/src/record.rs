@@ -17,7 +17,7 @@ use splay_engines::sim::{SIMULATION, SimulationFile};
 use splay_files::staleness::ReadFiles;
 pub use splay_machines::ERRORS;
 use splay_machines::{Identity, OPENED_FILES};
-use splay_model::departure::DepartureKind;
+use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_reporters::results::read_after_exit;
 use splay_reporters::run_state::first_line;
 use splay_reporters::summary::{SUMMARY, Summary};
@@ -129,7 +129,7 @@ pub fn store_run(
     }
     if let Some(summary) = summary {
         record.hosts.extend(summary.machines.iter().flatten().cloned());
-        record.warnings = summary.warnings.iter().cloned().map(shipped::without_folder).collect();
+        record.departures = loaded.stored_departures(&summary.departures);
         record.checks = summary.checks.clone().filter(|_| !is_spoiled);
     }
     if run.engine != Engine::Sim {
@@ -145,10 +145,11 @@ pub fn store_run(
     let others: Vec<String> = others.into_iter().filter(is_new).collect();
     record.troubles.extend(others);
     for path in inputs.changed {
-        record.warnings.push(format!(
+        let text = format!(
             "{} changed after the run had read it, so runs can depend on each other, and later edits of it go unnoticed",
             path.display()
-        ));
+        );
+        record.departures.push(Departure::warning(Cause::Program, text));
     }
     add_program(loaded, run, &results, &mut record)?;
     parts::keep_parts(&results, &record.id, summary)?;

@@ -234,6 +234,7 @@ impl Report<'_> {
                 text(&record.machines),
                 record.hosts.join("; "),
                 record.troubles.join("; "),
+                record.warnings_text(),
             ];
             writer
                 .write_record(own.into_iter().chain(levels).chain(values).chain(origin))
@@ -248,7 +249,8 @@ pub const FIXED_COLUMNS: [&str; 9] =
     ["id", "seed", "status", "reason", "program", "recording", "real_seconds", "results", "engine"];
 
 /// Columns of `runs.csv` after the metrics. Their prefix leaves the plain names to factors and metrics.
-pub const LAST_COLUMNS: [&str; 4] = ["run.release", "run.machines", "run.hosts", "run.trouble"];
+pub const LAST_COLUMNS: [&str; 5] =
+    ["run.release", "run.machines", "run.hosts", "run.trouble", "run.warnings"];
 
 /// Names of the other columns of `runs.csv`. No two are the same: pandas would rename one, and other readers lose it. A factor keeps
 /// its name before a metric, whose name gets `.mean`.

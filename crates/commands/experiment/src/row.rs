@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use splay_common::opened_files::Variables;
 use splay_files::staleness::ReadFiles;
 use splay_machines::Grant;
+use splay_model::departure::Departure;
 use splay_report::checks::Checks;
 
 use crate::engine::Engine;
@@ -67,7 +68,11 @@ pub struct RunRecord {
     /// The environment variables that it read.
     #[serde(default)]
     pub variables: Variables,
-    #[serde(default)]
+    /// Its notes and warnings.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub departures: Vec<Departure>,
+    /// Releases up to 0.7.0 store both as text.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     /// What its machines have done to it and to its earlier attempts, apart from `reason`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -1,6 +1,5 @@
 //! Warns of stored runs whose numbers can mislead.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
@@ -17,6 +16,7 @@ use splay_model::seed::Seeding;
 use splay_reporters::results::ReadError;
 use splay_reporters::summary::Summary;
 
+pub use crate::departures::of_runs;
 use crate::engine::Engine;
 use crate::loaded::Loaded;
 use crate::metrics::{self, Series};
@@ -41,23 +41,6 @@ pub fn print(warnings: Vec<String>, of_runs: Vec<String>) -> Vec<String> {
         ));
     }
     [warnings, of_runs].concat()
-}
-
-/// The warnings that the runs themselves have printed, the most frequent first. Nobody sees a run's terminal.
-pub fn of_runs(records: &[RunRecord]) -> Vec<String> {
-    let mut runs: BTreeMap<&str, Vec<&RunRecord>> = BTreeMap::new();
-    for record in records {
-        for warning in record.warnings.iter().chain(&record.troubles) {
-            runs.entry(warning).or_default().push(record);
-        }
-    }
-    let mut all = Vec::from_iter(runs);
-    all.sort_by_key(|(_, runs)| Reverse(runs.len()));
-    let text = |(warning, runs): (&str, Vec<&RunRecord>)| match runs[..] {
-        [only] => format!("warning in run {}: {warning}", only.id),
-        _ => format!("warning in {} runs: {warning}", runs.len()),
-    };
-    all.into_iter().map(text).collect()
 }
 
 impl Loaded {
@@ -89,6 +72,7 @@ impl Loaded {
         all.extend(crate::counted::warnings(&self.experiment, records));
         self.warn_of_lost_kinds(records, &mut all)?;
         self.warn_of_other_machines(records, &mut all)?;
+        all.extend(self.failed_requests(records));
         warn_of_late_warm_ups(records, &mut all);
         self.warn_of_divided_seconds(records, &mut all);
         warn_of_equal_samples(records, &mut all);

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use splay_model::faults::RateTrace;
-use splay_model::quantity::rate_unit;
+use splay_model::quantity::{counted, rate_unit, short_duration_text};
 
 use crate::table::cell::{is_missing, measured, number, thousands_advice};
 use crate::table::header::Word;
@@ -18,14 +18,16 @@ const FIRST_DATE: Duration = Duration::from_secs(100_000_000);
 
 const DAY: Duration = Duration::from_secs(86_400);
 
-pub fn parse(text: &str) -> Result<RateTrace, TableError> {
+/// For a table, also says how it was read.
+pub fn parse(text: &str) -> Result<(RateTrace, Option<String>), TableError> {
     let table = Table::read(text, None)?;
-    let trace = if table.rows.iter().all(|row| row.filled() == 1) {
-        RateTrace::of_deliveries(deliveries(&table)?)
+    let (trace, reading) = if table.rows.iter().all(|row| row.filled() == 1) {
+        (RateTrace::of_deliveries(deliveries(&table)?), None)
     } else {
-        RateTrace::of_rates(rates(&table)?)
+        let (steps, reading) = rates(&table)?;
+        (RateTrace::of_rates(steps), Some(reading))
     };
-    trace.map_err(|problem| table.rows[table.rows.len() - 1].error("trace", problem))
+    Ok((trace.map_err(|problem| table.rows[table.rows.len() - 1].error("trace", problem))?, reading))
 }
 
 fn deliveries(table: &Table<'_>) -> Result<Vec<(u64, u64)>, TableError> {
@@ -50,7 +52,7 @@ fn deliveries(table: &Table<'_>) -> Result<Vec<(u64, u64)>, TableError> {
 }
 
 /// The bits per second of the unit in a header such as `Mbps`, `rate_kbps` or `Throughput (MB/s)`.
-fn unit_in(header: &str) -> Option<f64> {
+pub(crate) fn unit_in(header: &str) -> Option<f64> {
     let header = header.trim_end_matches([')', ']', ' ']).replace(" / ", "/").replace('_', " ");
     let starts = header.match_indices([' ', '(', '[', '.', '-']).map(|(at, _)| at + 1);
     let (start, unit) =
@@ -69,7 +71,7 @@ fn rate_cell(cell: &str) -> Option<(f64, Option<f64>)> {
     Some((number(value.trim())?, Some(rate_unit(unit)?)))
 }
 
-fn rates(table: &Table<'_>) -> Result<Vec<(u64, u64)>, TableError> {
+fn rates(table: &Table<'_>) -> Result<(Vec<(u64, u64)>, String), TableError> {
     // Cells such as `1 Mbps` are no values to the table, so it can't tell a header from them.
     let first = &table.rows[0];
     let is_time = |cell: &str| measured(cell).is_some() || time::is_date(cell) || time::is_clock(cell);
@@ -94,6 +96,7 @@ fn rates(table: &Table<'_>) -> Result<Vec<(u64, u64)>, TableError> {
         }
     };
     others.retain(|column| column.most(is_time));
+    crate::table::narrow(&mut others, |column| !column.has(&[Word::RoundTrip, Word::OneWay, Word::Latency]));
     crate::table::narrow(&mut others, |column| {
         column.header.unit.is_some()
             || column.name == "t"
@@ -132,7 +135,17 @@ fn rates(table: &Table<'_>) -> Result<Vec<(u64, u64)>, TableError> {
     let has_dates = |at: &Duration| *at >= FIRST_DATE || of_times.most(time::is_clock);
     let start = steps.first().map(|(at, _)| *at).filter(has_dates).unwrap_or_default();
     let nanoseconds = |at: Duration| u64::try_from((at - start).as_nanos()).unwrap_or(u64::MAX);
-    Ok(steps.into_iter().map(|(at, rate)| (nanoseconds(at), rate)).collect())
+    let mut reading =
+        format!("{} from column {of_rates}, at the times in column {of_times}", counted(steps.len(), "rate"));
+    if let Some((first, _)) = steps.first().filter(|(at, _)| *at > start) {
+        reading += &format!("; the first rate also applies before its time, {}", short_duration_text(*first));
+    }
+    let unused = (0..width).filter(|index| ![of_rates.index, of_times.index].contains(index));
+    let unused: Vec<String> = unused.map(|index| column(index).to_string()).collect();
+    if !unused.is_empty() {
+        reading += &format!("; not used: {}", unused.join(", "));
+    }
+    Ok((steps.into_iter().map(|(at, rate)| (nanoseconds(at), rate)).collect(), reading))
 }
 
 fn read_time(cell: &str, unit: Option<f64>) -> Result<Duration, String> {
@@ -169,7 +182,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<String, String> {
-        parse(text).map(|trace| trace.to_string()).map_err(|error| error.to_string())
+        parse(text).map(|(trace, _)| trace.to_string()).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -195,6 +208,8 @@ mod tests {
             ",t,Mbps\n0,0,1.5\n1,0.5,0\n2,2,12\n",
             "elapsed_ms,Mbps\n0,1.5\n500,0\n2000,12\n",
             ",time,Mbps\n0,0,1.5\n1,0.5,0\n2,2,12\n",
+            "time_s,rtt_ms,rate_Mbps\n0,40,1.5\n0.5,38,0\n2,41,12\n",
+            "offset,rate_Mbps,delay_ms\n0,1.5,10\n0.5,0,20\n2,12,30\n",
         ] {
             assert_eq!(
                 read(text).as_deref(),
@@ -202,6 +217,13 @@ mod tests {
                 "{text}"
             );
         }
+    }
+
+    #[test]
+    fn a_table_says_how_it_was_read() {
+        let (_, reading) = parse("time_s,rate_Mbps,rtt_ms\n177,1,40\n178,2,41\n").unwrap();
+        let reading = reading.unwrap();
+        assert!(reading.contains("also applies before its time, 177s; not used: `rtt_ms`"), "{reading}");
     }
 
     #[test]

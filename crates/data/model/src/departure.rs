@@ -1,9 +1,10 @@
 //! The record of whatever made a run differ from the one that the user asked for.
 //!
-//! A crash that is due after the run has ended, a limit that holds back the traffic and a machine that stalls all leave
-//! plausible numbers behind. Only the component that sees such a thing happen can know of it, so that component creates a
-//! [`Departure`], which travels with the run's other reports. The terminal, `summary.json` and an experiment's tables all show
-//! the same departures, and the exit status follows from them.
+//! A crash that is due after the run has ended, a limit that holds back the traffic and a machine that stalls
+//! all leave plausible numbers behind. Only the component that sees such a thing happen can know of it, so
+//! that component creates a [`Departure`], which travels with the run's other reports. The terminal,
+//! `summary.json` and an experiment's tables all show the same departures, and the exit status follows from
+//! them.
 
 use std::fmt;
 
@@ -48,20 +49,23 @@ pub enum Cause {
 }
 
 /// The subject of a departure, for code and scripts that shouldn't depend on its wording.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DepartureKind {
     /// A rule of a script never took effect, or a trace never began.
     UnusedRule,
-    /// A rule took effect on nodes that its author may not have meant.
+    /// A rule or a name stands for nodes that its author may not have meant.
     Targets,
     /// A limit of the sandbox refused something.
     Limit,
     /// One of SPLAY's own bounds has changed the run, or weakened a check.
     Threshold,
     SameRandomNumbers,
-    /// Requests have no latency, because they failed or never finished.
-    OmittedRequests,
+    /// A check has no verdict, or only a weak one.
+    CheckGap,
+    /// Requests that a measure of latencies leaves out.
+    FailedRequests,
+    UnfinishedRequests,
     /// Samples, reports or files didn't arrive.
     MissingResults,
     /// A job's splayds had different releases.
@@ -97,6 +101,12 @@ impl Departure {
     pub fn new(severity: Severity, cause: Cause, happened: impl Into<String>) -> Departure {
         let happened = happened.into();
         Departure { severity, cause, kind: DepartureKind::Other, asked: None, happened, machine: None }
+    }
+
+    /// `limit` is the name of a field of [`crate::Limits`].
+    pub fn of_limit(limit: &str, allowed: u64) -> Departure {
+        Departure::warning(Cause::Program, format!("an instance reached the limit {limit} of {allowed}"))
+            .of_kind(DepartureKind::Limit)
     }
 
     pub fn of_kind(self, kind: DepartureKind) -> Departure {

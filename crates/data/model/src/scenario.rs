@@ -19,6 +19,7 @@ pub use on_testbed::TestbedFaults;
 pub use twins::Twin;
 
 use crate::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, LiveSet, NodeAction};
+use crate::departure::Departure;
 use crate::faults::{CrashMode, Effect, Fault, Targets};
 
 /// The churn and faults of a run.
@@ -39,6 +40,8 @@ pub struct ScenarioReport {
     pub at: Duration,
     /// The change.
     pub change: ScenarioChange,
+    /// For a fault, its place in the plan.
+    pub occurrence: Option<OccurrenceId>,
 }
 
 /// A change that a scenario makes to a run.
@@ -195,7 +198,7 @@ impl Scenario {
     }
 
     /// See [`FaultPlan::answer`].
-    pub fn answer(&mut self, matches: Option<Vec<u32>>) -> Option<String> {
+    pub fn answer(&mut self, matches: Option<Vec<u32>>) -> Option<Departure> {
         self.faults.as_mut()?.answer(matches)
     }
 

@@ -52,6 +52,9 @@ pub enum ReportKind {
     },
     /// Those releases skip this report, instead of showing it as a warning.
     Note { departure: Departure },
+    /// An instance has drawn random numbers after a call to `math.randomseed`. `bits` are those of its last
+    /// argument.
+    Seeded { bits: u64, is_from_clock: bool },
     /// A check was violated.
     Violated { name: String, message: String },
     /// Some instance should reach this state of `check.reachable`.

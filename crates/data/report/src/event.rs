@@ -8,12 +8,12 @@ use splay_model::churn::NodeAction;
 use splay_model::departure::Departure;
 use splay_model::faults::Fault;
 use splay_model::layer::LayerSettings;
-use splay_model::scenario::{ScenarioChange, ScenarioReport};
+use splay_model::scenario::{OccurrenceId, ScenarioChange, ScenarioReport};
 use splay_model::view::View;
 
 use crate::{
-    CallStep, CheckReport, EndReason, InstanceNumber, MessageCounts, OutputStream, Report, ResourceUsage,
-    Sample, SentTraffic,
+    CallStep, CheckReport, EndReason, InstanceNumber, MessageCounts, OutputStream, ProgramSeed, Report,
+    ResourceUsage, Sample, SentTraffic,
 };
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -79,6 +79,9 @@ pub enum EventKind {
     /// The settings of a layer. Written to the summary, not to events.jsonl.
     #[serde(skip)]
     Layer { layer: Box<LayerSettings> },
+    /// An instance drew random numbers from a seed of its own. Not written to events.jsonl.
+    #[serde(skip)]
+    Seeded { instance: InstanceNumber, seed: ProgramSeed },
     /// The traffic of all instances since the last such event.
     #[serde(skip)]
     Sent { rows: Vec<SentTraffic> },
@@ -125,6 +128,8 @@ pub enum EventKind {
         /// A testbed reports only the text.
         #[serde(skip)]
         parsed: Option<Box<Fault>>,
+        #[serde(skip)]
+        occurrence: Option<OccurrenceId>,
     },
     /// All instances are being stopped.
     Stopping { cause: StopCause },
@@ -164,11 +169,12 @@ impl fmt::Display for StopCause {
 }
 
 impl From<ScenarioReport> for Event {
-    fn from(ScenarioReport { at, change }: ScenarioReport) -> Self {
+    fn from(ScenarioReport { at, change, occurrence }: ScenarioReport) -> Self {
         let fault = |fault: Fault, over| EventKind::Fault {
             fault: fault.to_string(),
             over,
             parsed: Some(Box::new(fault)),
+            occurrence,
         };
         let what = match change {
             ScenarioChange::Churn { event, applied } => {
@@ -193,10 +199,11 @@ impl Event {
             Report::Departure { instance, at, departure } => {
                 (at, EventKind::Departure { instance, departure })
             }
-            Report::Limit { instance, at, limit, allowed, reached } => {
-                let line = format!("[splay] {limit}: {allowed} allowed, {reached} refused").into_bytes();
-                (at, EventKind::Output { instance, stream: OutputStream::Err, line })
-            }
+            Report::Limit { instance, at, limit, allowed, .. } => (
+                at,
+                EventKind::Departure { instance, departure: Box::new(Departure::of_limit(limit, allowed)) },
+            ),
+            Report::Seeded { instance, at, seed } => (at, EventKind::Seeded { instance, seed }),
             Report::ThreadDied { instance, at, error, message, cut, lives_on } => {
                 let reason = message.lines().next().unwrap_or_default().to_owned();
                 (at, EventKind::ThreadDied { instance, error, reason, cut, lives_on })

@@ -15,6 +15,6 @@ pub use description::{Engine, RunDescription};
 pub use end_reason::EndReason;
 pub use report::{
     CallProgress, CallStep, CheckReport, CoverageReport, Difference, INSTANCE_CONTINUES, InstanceNumber,
-    MessageCounts, NO_FAILURE, OutputStream, Report, ResourceUsage, Sample, SentTraffic, Session, VERDICT,
-    WorkerLoad,
+    MessageCounts, NO_FAILURE, OutputStream, ProgramSeed, Report, ResourceUsage, Sample, SentTraffic,
+    Session, VERDICT, WorkerLoad,
 };

@@ -225,6 +225,15 @@ pub struct Sample {
     pub key: String,
 }
 
+/// The last argument that an instance passed to `math.randomseed`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ProgramSeed {
+    /// The bits of the number.
+    pub bits: u64,
+    /// It was close to the time since 1970, in seconds or a smaller unit.
+    pub is_from_clock: bool,
+}
+
 /// Report of a worker to its host. Times are wall-clock (or virtual) time since 1970.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Report {
@@ -240,7 +249,8 @@ pub enum Report {
         /// Any bytes.
         line: Vec<u8>,
     },
-    /// Something didn't go as asked. Unlike a line of output, this is no part of a recording. Instance 0: no single one.
+    /// Something didn't go as asked. Unlike a line of output, this is no part of a recording. Instance 0: no
+    /// single one.
     Departure { instance: InstanceNumber, at: Duration, departure: Box<Departure> },
     /// A layer is ready, with settings that the worker hasn't reported yet.
     Layer { instance: InstanceNumber, at: Duration, layer: Box<LayerSettings> },
@@ -254,6 +264,8 @@ pub enum Report {
         /// Value that the refused request would have reached.
         reached: u64,
     },
+    /// An instance that is about to end has seeded `math.random` itself, and has drawn numbers since.
+    Seeded { instance: InstanceNumber, at: Duration, seed: ProgramSeed },
     /// A thread died of an uncaught error. The instance continues.
     ThreadDied {
         instance: InstanceNumber,
@@ -323,6 +335,7 @@ impl Report {
             | Report::Output { instance, .. }
             | Report::Limit { instance, .. }
             | Report::Departure { instance, .. }
+            | Report::Seeded { instance, .. }
             | Report::Layer { instance, .. }
             | Report::ThreadDied { instance, .. }
             | Report::Check { instance, .. }

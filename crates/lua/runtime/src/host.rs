@@ -13,7 +13,8 @@ use splay_model::Job;
 pub use splay_report::checks::{CheckKind, CheckStage, word_of};
 pub use splay_report::{
     CallStep, CheckReport, CoverageReport, Difference, EndReason, INSTANCE_CONTINUES, InstanceNumber,
-    MessageCounts, NO_FAILURE, OutputStream, Report, ResourceUsage, Sample, SentTraffic, Session, VERDICT,
+    MessageCounts, NO_FAILURE, OutputStream, ProgramSeed, Report, ResourceUsage, Sample, SentTraffic,
+    Session, VERDICT,
 };
 
 pub use crate::file_notes::{FileNote, FileNotes};

@@ -39,6 +39,7 @@ fn run_with(programs: &[&str], job: Option<Job>, max_memory_bytes: Option<usize>
             Report::Ended { instance, reason, .. } => format!("{instance} END {reason:?}"),
             Report::Started { .. }
             | Report::Limit { .. }
+            | Report::Seeded { .. }
             | Report::Departure { .. }
             | Report::Layer { .. }
             | Report::Viewed { .. }
@@ -238,6 +239,7 @@ fn one_of_three(source: &str) -> (Worker, Rc<RefCell<Vec<String>>>) {
         Report::Ended { reason, .. } => heard.borrow_mut().push(format!("END {reason:?}")),
         Report::Started { .. }
         | Report::Limit { .. }
+        | Report::Seeded { .. }
         | Report::Departure { .. }
         | Report::Layer { .. }
         | Report::Viewed { .. }

@@ -485,6 +485,7 @@ fn note(recorder: &mut Recorder, report: &Report) {
         Report::Counted { .. }
         | Report::Sent { .. }
         | Report::Limit { .. }
+        | Report::Seeded { .. }
         | Report::Departure { .. }
         | Report::Layer { .. }
         | Report::Viewed { .. }

@@ -185,6 +185,10 @@ impl Coverage {
                     evidence.until = None;
                 } else {
                     evidence.until.get_or_insert(at);
+                    // A client is only known as one after its first operation, which may come after this point.
+                    if Some(2 * live) > evidence.live_nodes {
+                        *is_partial &= lacks_most;
+                    }
                 }
             }
             CoverageReport::Suspended { name } => {

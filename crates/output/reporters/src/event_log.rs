@@ -40,12 +40,14 @@ impl Reporter for EventLog {
         | EventKind::Measured { .. }
         | EventKind::Counted { .. }
         | EventKind::Layer { .. }
+        | EventKind::Seeded { .. }
         | EventKind::Sent { .. }
         | EventKind::Call { .. } = event.what
         {
             return Ok(());
         }
-        if matches!(&event.what, EventKind::Departure { departure, .. } if departure.severity == Severity::Note)
+        if let EventKind::Departure { departure, .. } = &event.what
+            && departure.severity == Severity::Note
         {
             return Ok(());
         }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
+use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::message_kind;
 use splay_model::quantity::size_text;
 use splay_model::similarity::most_similar;
@@ -28,29 +29,34 @@ impl MessageKinds {
         self.of_faults.extend(kind.filter(|kind| message_kind::is_valid(kind.as_bytes())).map(str::to_owned));
     }
 
-    /// Lines about dropped messages, and about faults that could have no effect.
-    pub fn warnings(&self) -> Vec<String> {
+    /// Dropped messages, which are normal among nodes that fail or can't be reached, and faults that could
+    /// have no effect.
+    pub fn departures(&self) -> Vec<Departure> {
+        let unused = |text| Departure::warning(Cause::Request, text).of_kind(DepartureKind::UnusedRule);
         let dropped = self.counts.iter().filter(|(_, counts)| counts.dropped > 0);
         let dropped: Vec<String> =
             dropped.map(|(kind, counts)| format!("{} {kind}", counts.dropped)).collect();
         let mut lines = Vec::new();
         if !dropped.is_empty() {
-            lines.push(format!("messages that could not be sent or had no handler: {}", dropped.join(", ")));
+            let text = format!("messages that could not be sent or had no handler: {}", dropped.join(", "));
+            lines.push(Departure::note(Cause::Program, text));
         }
         let is_sent = |name: &str| self.counts.keys().any(|kind| message_kind::selects(name, kind));
         let has_fault = |kind: &str| self.of_faults.iter().any(|name| message_kind::selects(name, kind));
         for kind in self.of_faults.iter().filter(|kind| !is_sent(kind)) {
             let similar = most_similar(kind, self.counts.keys().map(String::as_str));
             let hint = similar.map_or(String::new(), |other| format!("; did you mean `{other}`?"));
-            lines.push(format!("a fault names the kind `{kind}`, but no instance sent such a message{hint}"));
+            lines.push(unused(format!(
+                "a fault names the kind `{kind}`, but no instance sent such a message{hint}"
+            )));
         }
         for (kind, counts) in
             self.counts.iter().filter(|(kind, counts)| counts.on_links > 0 && has_fault(kind))
         {
             let count = counts.on_links;
-            lines.push(format!(
+            lines.push(unused(format!(
                 "a fault names the kind `{kind}`, but has no effect on reliable links, which carried {count}"
-            ));
+            )));
         }
         lines
     }

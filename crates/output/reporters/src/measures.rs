@@ -9,7 +9,7 @@ use splay_chart::{number, one_line};
 use splay_model::statistics::{median, percentile};
 use splay_report::Sample;
 
-const MICROSECONDS: i64 = 1_000_000;
+pub(crate) const MICROSECONDS: i64 = 1_000_000;
 
 /// On real sockets, starts and timers miss their times by up to this many microseconds.
 const TIMER_SLACK: i64 = 20_000;
@@ -93,6 +93,10 @@ impl Measures {
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub fn count(&self, name: &str) -> usize {
+        self.0.get(name).map_or(0, Vec::len)
     }
 
     /// A heading, and a line for each measure; none without samples.

@@ -15,7 +15,7 @@ use splay_report::status::{
     STATUS_BROKEN, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_MACHINE, STATUS_MISSING_RESULTS,
     STATUS_UNDECIDED, STATUS_UNWRITTEN,
 };
-use splay_report::{CheckReport, InstanceNumber, ResourceUsage};
+use splay_report::{CheckReport, Engine, InstanceNumber, ResourceUsage};
 
 use crate::check_results::{CheckResults, Violation};
 use crate::counted::Reported;
@@ -23,6 +23,8 @@ use crate::kinds::MessageKinds;
 use crate::machines::{MachineClock, Outage};
 use crate::measures::Measures;
 use crate::population::Population;
+use crate::requests::{self, Requests};
+use crate::seeds::ProgramSeeds;
 use crate::warnings::Departures;
 
 /// The state of one instance. Most fields of a running one are empty, and boxes keep it small.
@@ -86,6 +88,9 @@ pub struct RunState {
     stopped_at: Duration,
     broken: bool,
     measures: Measures,
+    requests: Requests,
+    seeds: ProgramSeeds,
+    is_simulated: bool,
     population: Population,
     latest: Duration,
     delays: Vec<f64>,
@@ -109,6 +114,9 @@ impl RunState {
             stopped_at: Duration::MAX,
             broken: false,
             measures: Measures::default(),
+            requests: Requests::default(),
+            seeds: ProgramSeeds::default(),
+            is_simulated: false,
             population: Population::default(),
             latest: Duration::ZERO,
             delays: Vec::new(),
@@ -123,6 +131,7 @@ impl RunState {
     pub fn of(run: &RunDescription) -> RunState {
         let mut state = RunState::new(run.instances);
         state.check_results.needs_verdict = run.needs_verdict;
+        state.is_simulated = run.engine == Engine::Simulator;
         state
     }
 
@@ -198,7 +207,11 @@ impl RunState {
                 self.check_results.apply(event.at, *instance, &check);
             }
             EventKind::Checked { instance, check } => self.check_results.apply(event.at, *instance, check),
-            EventKind::Measured { samples } => self.measures.add(samples),
+            EventKind::Measured { samples } => {
+                self.measures.add(samples);
+                self.requests.add(samples);
+            }
+            EventKind::Seeded { instance, seed } => self.seeds.add(*instance, *seed),
             EventKind::Counted { kinds } => self.kinds.add(kinds),
             EventKind::Layer { layer } => drop(layer::record(&mut self.layers, layer)),
             EventKind::Fault { fault, .. } => self.kinds.add_fault(fault),
@@ -267,6 +280,14 @@ impl RunState {
     /// The departures among the events.
     pub fn departures(&self) -> &Departures {
         &self.departures
+    }
+
+    /// The departures of the program that only the complete run shows.
+    pub(crate) fn closing_departures(&self) -> Vec<Departure> {
+        let slack = if self.is_simulated { requests::SIMULATED_SLACK } else { requests::REAL_SLACK };
+        let mut departures = self.requests.departures(&self.measures, slack);
+        departures.extend(self.seeds.departure());
+        departures
     }
 
     pub fn check_results(&self) -> &CheckResults {

@@ -18,6 +18,7 @@ use crate::reporter::{Reporter, ReporterError};
 use crate::results::{Results, WriteError};
 use crate::run_state::{JobOutcome, RunState};
 use crate::samples::SampleFile;
+use crate::script_audit::ScriptAudit;
 use crate::summary::SummaryFiles;
 use crate::terminal::{OutputStyle, Terminal};
 use crate::traffic::TrafficFile;
@@ -25,6 +26,7 @@ use crate::traffic::TrafficFile;
 pub struct RunSink {
     state: RunState,
     reporters: Vec<Box<dyn Reporter>>,
+    audit: Option<ScriptAudit>,
     bar: Option<ProgressBar>,
     check_time: Duration,
     wanted_stop: Option<StopCause>,
@@ -35,7 +37,15 @@ pub struct RunSink {
 impl RunSink {
     /// A sink without reporters. `check_time` is the time for the check of each history.
     pub fn new(state: RunState, check_time: Duration) -> RunSink {
-        RunSink { state, reporters: Vec::new(), bar: None, check_time, wanted_stop: None, failure: None }
+        RunSink {
+            state,
+            reporters: Vec::new(),
+            audit: None,
+            bar: None,
+            check_time,
+            wanted_stop: None,
+            failure: None,
+        }
     }
 
     /// A sink that prints the run and writes its results folder.
@@ -73,6 +83,11 @@ impl RunSink {
         self.reporters.insert(0, Box::new(reporter));
     }
 
+    /// Makes the run report the rules of its scripts that have had no effect.
+    pub fn set_audit(&mut self, audit: Option<ScriptAudit>) {
+        self.audit = audit;
+    }
+
     pub fn state(&self) -> &RunState {
         &self.state
     }
@@ -83,11 +98,15 @@ impl RunSink {
 
     pub fn publish(&mut self, event: &Event) {
         // Each worker warns by itself.
-        if matches!(&event.what, EventKind::Departure { departure, .. } if self.state.departures().contains(departure))
+        if let EventKind::Departure { departure, .. } = &event.what
+            && self.state.departures().contains(departure)
         {
             return;
         }
         self.state.apply(event);
+        if let Some(audit) = &mut self.audit {
+            audit.apply(event);
+        }
         self.tell_reporters(|reporter, _| reporter.on_event(event));
         if let EventKind::Violated { .. } = event.what {
             self.wanted_stop.get_or_insert(StopCause::Violated);
@@ -160,6 +179,17 @@ impl RunSink {
         let found = self.state.conclude(self.check_time).to_vec();
         for Violation { at, instance, name, message, .. } in found {
             self.publish(&Event { at, what: EventKind::Violated { instance, name, message } });
+        }
+        let mut departures = self.state.closing_departures();
+        // A run that has failed doesn't look as if it had survived its faults, and its early end explains the
+        // unused rules.
+        if let Some(audit) = self.audit.take()
+            && self.state.status() == 0
+        {
+            departures.extend(audit.conclude(self.state.latest()));
+        }
+        for departure in departures {
+            self.depart(departure);
         }
         self.tell_reporters(|reporter, state| reporter.finish(state));
         match self.failure.take() {

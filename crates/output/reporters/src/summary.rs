@@ -10,9 +10,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use splay_model::departure::{Cause, Departure, Severity};
+use splay_model::departure::{Cause, Departure, DepartureKind, Severity};
 use splay_model::quantity::{counted, size_text};
-use splay_report::checks::{CheckKind, CheckState};
+use splay_report::checks::{CheckKind, CheckState, Checks, Gap};
 use splay_report::event::{Event, rounded_seconds};
 use splay_report::{EndReason, InstanceNumber, RunDescription};
 
@@ -151,8 +151,12 @@ pub fn verdict(run_state: &RunState, folder: &Path, is_quiet: bool) -> String {
     if let Some(reason) = wrong.and_then(|check| check.reason.as_ref()).filter(|_| is_quiet) {
         let _ = writeln!(text, "splay: {reason}");
     }
-    for line in checks.results_line().into_iter().chain(closing_warnings(run_state)) {
+    for line in checks.results_line().into_iter().chain(gaps(run_state)) {
         let _ = writeln!(text, "splay: {line}");
+    }
+    for departure in departures_of_traffic(run_state) {
+        let label = if departure.severity == Severity::Note { "" } else { "warning: " };
+        let _ = writeln!(text, "splay: {label}{departure}");
     }
     for flaw in run_state.departures().of(Severity::Flaw) {
         let _ = writeln!(text, "splay: {}", flaw.labelled());
@@ -161,25 +165,36 @@ pub fn verdict(run_state: &RunState, folder: &Path, is_quiet: bool) -> String {
     text
 }
 
-/// The warnings that only the complete run gives a reason for.
-fn closing_warnings(run_state: &RunState) -> Vec<String> {
+/// The lines about checks that have no verdict, or only a weak one.
+fn gaps(run_state: &RunState) -> Vec<String> {
     let mut warnings = run_state.checks().warnings();
     warnings.extend(run_state.check_results().undecided().iter().map(ToString::to_string));
-    warnings.extend(run_state.kinds().warnings());
+    warnings
+}
+
+fn departures_of_traffic(run_state: &RunState) -> Vec<Departure> {
+    let mut departures = run_state.kinds().departures();
     let usage = run_state.usage();
     if run_state.lines() + usage.sent_bytes + usage.received_bytes == 0 && only_finished(run_state) {
-        warnings.push(NO_OUTPUT_HINT.to_owned());
+        departures.push(Departure::note(Cause::Program, NO_OUTPUT_HINT));
     }
-    warnings
+    departures
 }
 
 /// All departures of the run. Those of the events come last, because only they can be many.
 fn all_departures(run_state: &RunState) -> Departures {
     let mut all = warnings::of_command();
-    for line in closing_warnings(run_state) {
-        all.add(&Departure::warning(Cause::Program, line.trim_start_matches("warning: ")));
+    // A program that's meant for every engine has checks that only a simulation can evaluate.
+    let checks = run_state.checks();
+    let simulated: Checks =
+        checks.iter().filter(|check| check.gap == Some(Gap::NeedsSimulation)).cloned().collect();
+    let expected = simulated.warnings();
+    for line in gaps(run_state) {
+        let severity = if expected.contains(&line) { Severity::Note } else { Severity::Warning };
+        let text = line.trim_start_matches("warning: ");
+        all.add(&Departure::new(severity, Cause::Program, text).of_kind(DepartureKind::CheckGap));
     }
-    for departure in run_state.departures().all() {
+    for departure in departures_of_traffic(run_state).iter().chain(run_state.departures().all()) {
         all.add(departure);
     }
     all

@@ -266,6 +266,7 @@ impl Terminal {
             | EventKind::Measured { .. }
             | EventKind::Counted { .. }
             | EventKind::Layer { .. }
+            | EventKind::Seeded { .. }
             | EventKind::Sent { .. }
             | EventKind::Call { .. } => {
                 return Ok(false);
@@ -454,6 +455,7 @@ impl Reporter for Terminal {
             | EventKind::Measured { .. }
             | EventKind::Counted { .. }
             | EventKind::Layer { .. }
+            | EventKind::Seeded { .. }
             | EventKind::Sent { .. }
             | EventKind::Call { .. } => {}
             EventKind::Violated { instance, name, message } => {

@@ -1,13 +1,15 @@
-//! Collects the [departures](Departure) of a run, for its summary.
+//! Collects the [departures](Departure) of a run for its summary, and sums up those of many runs.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use splay_model::departure::{Cause, Departure, Severity};
+use splay_model::departure::{Cause, Departure, DepartureKind, Severity};
 use splay_overlay_svg::svg::shortened;
 use splay_report::status::print_status;
 
-/// A program can cause any number of departures, and summary.json should stay readable. Each severity is counted by itself,
-/// so that notes can't crowd out a warning, nor warnings a flaw.
+/// A program can cause any number of departures, and summary.json should stay readable. Each severity is
+/// counted by itself, so that notes can't crowd out a warning, nor warnings a flaw.
 const MAX_OF_SEVERITY: usize = 100;
 const MAX_CHARACTERS: usize = 1_000;
 
@@ -51,12 +53,12 @@ fn abridged(departure: &Departure) -> Departure {
     }
 }
 
-/// Most of the command's own departures arise while it reads its input, before there is a sink. A process writes the summary of
-/// at most one run, and a run that is forked from a common prefix inherits them.
+/// Most of the command's own departures arise while it reads its input, before there is a sink. A process
+/// writes the summary of at most one run, and a run that is forked from a common prefix inherits them.
 static OF_COMMAND: Mutex<Departures> = Mutex::new(Departures(Vec::new()));
 
-/// Prints a note or a warning, and keeps it for the run's summary. A flaw changes the exit status, so it has to go to
-/// [`crate::RunSink::depart`] instead.
+/// Prints a note or a warning, and keeps it for the run's summary. A flaw changes the exit status, so it has
+/// to go to [`crate::RunSink::depart`] instead.
 pub fn tell(departure: &Departure) {
     assert!(departure.severity != Severity::Flaw, "a flaw needs the run's sink: {departure}");
     print_status(&departure.labelled());
@@ -84,8 +86,45 @@ fn keep(departure: &Departure) {
 }
 
 /// What the functions above have printed so far.
-pub(crate) fn of_command() -> Departures {
+pub fn of_command() -> Departures {
     OF_COMMAND.lock().unwrap_or_else(PoisonError::into_inner).clone()
+}
+
+/// Whether a command with many runs prints a departure of theirs. The other notes say how files were read, or
+/// that a run ended with requests in flight, which is true of nearly all runs.
+pub fn is_prominent(departure: &Departure) -> bool {
+    departure.severity > Severity::Note
+        || matches!(departure.kind, DepartureKind::Targets | DepartureKind::SameRandomNumbers)
+}
+
+/// Describes the departures of many runs, each of which has a name. Runs that depart from the same request
+/// share a line. Warnings come before notes, and frequent ones first.
+pub fn of_runs(runs: impl Iterator<Item = (String, Vec<Departure>)>, noun: &str) -> Vec<String> {
+    let mut groups: BTreeMap<(Severity, DepartureKind, String), Vec<(String, Departure)>> = BTreeMap::new();
+    for (name, departures) in runs {
+        for departure in departures {
+            let subject = departure.asked.as_ref().unwrap_or(&departure.happened).clone();
+            let group = groups.entry((departure.severity, departure.kind, subject)).or_default();
+            if group.last().is_none_or(|(last, _)| *last != name) {
+                group.push((name.clone(), departure));
+            }
+        }
+    }
+    let mut groups = Vec::from_iter(groups);
+    groups.sort_by_key(|((severity, ..), group)| Reverse((*severity, group.len())));
+    let mut lines = Vec::new();
+    for ((severity, ..), group) in groups {
+        let label = if severity == Severity::Note { "note" } else { "warning" };
+        let (name, first) = &group[0];
+        lines.push(if group.len() == 1 {
+            format!("{label} in {noun} {name}: {first}")
+        } else if group.iter().all(|(_, other)| other.happened == first.happened) {
+            format!("{label} in {} {noun}s: {first}", group.len())
+        } else {
+            format!("{label} in {} {noun}s, such as {name}: {first}", group.len())
+        });
+    }
+    lines
 }
 
 #[cfg(test)]

@@ -85,8 +85,6 @@ impl ReportWriter {
             }
             EndReason::Memory => {
                 let allowed = self.limits.max_memory_bytes;
-                let figures = (allowed, usage.memory_bytes);
-                self.report_limit(position, at_us, "max_memory_bytes", figures, true);
                 plain(Ending::Limit, &format!("max_memory_bytes {allowed}: all used"))
             }
             EndReason::Stopped | EndReason::Lost => match instance.stop_reason {

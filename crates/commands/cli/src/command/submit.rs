@@ -173,6 +173,14 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     let submit =
         Submit { submission: request.submission, app: files.app, files: files.files, native: request.native };
     let Some(runs) = task.runs else {
+        // Nothing follows this job's events, but its time limit already rules some faults out.
+        if let (Some(script), Ok(limit)) =
+            (request.scenario.faults(), Duration::try_from_secs_f64(submit.submission.max_time))
+        {
+            for departure in splay_reporters::script_audit::unreached(&script.faults, None, limit) {
+                splay_reporters::warnings::tell(&departure);
+            }
+        }
         let submitted: Submitted = client.send("POST", "/jobs", &submit)?;
         return stay(
             client,
@@ -186,7 +194,7 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     let run = JobRun {
         submit: &submit,
         spec: &request.spec,
-        churn: request.churn.as_ref(),
+        scenario: &request.scenario,
         results: &ResultsArgs { runs, no_progress },
         output: &OutputArgs { quiet, ..OutputArgs::default() },
         interrupt: &Interrupt::listen(|| std::thread::sleep(KILL_TIME))?,

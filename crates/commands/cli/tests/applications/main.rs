@@ -75,6 +75,9 @@ fn prove(engine: &str, name: &str, instances: u32, arguments: &[&str], verdict: 
     let run = format!("splay {engine} apps/{name}.lua -n {instances} -- {}", arguments.join(" "));
     println!("{run}: {seconds:.1} s");
     let first: Vec<&str> = outcome.out.lines().take(20).collect();
+    let summary = workspace.read(&format!("runs/{name}/latest/summary.json"));
+    let summary: serde_json::Value = serde_json::from_str(&summary).expect("JSON");
+    assert_eq!(summary["warnings"], serde_json::json!([]), "`{run}` is an ordinary run");
     assert!(right, "`{run}`: status {:?}, {first:#?}, {}", outcome.status, outcome.err);
 }
 

@@ -17,6 +17,13 @@ pub fn other_time<'a>(shown: &'a str, printed: &str) -> Option<&'a str> {
     times.filter(|time| is_time(time)).find(|time| !printed.contains(&format!(" {time} ")))
 }
 
+/// Finds a warning of SPLAY's that a `...` would hide. Readers should only meet those that a page is about.
+pub fn unshown_warning(shown: &str, printed: &str) -> Option<String> {
+    let shown = lines(shown);
+    let is_shown = |line: &String| shown.iter().any(|own| own.contains("warning") && line_matches(own, line));
+    lines(printed).into_iter().find(|line| line.starts_with("splay: warning") && !is_shown(line))
+}
+
 /// Compares lines in any order; a line `...` allows more lines.
 pub fn same_lines(shown: &str, printed: &str) -> bool {
     let (mut shown, printed) = (lines(shown), lines(printed));

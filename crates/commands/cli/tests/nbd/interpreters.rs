@@ -85,7 +85,28 @@ fn fallbacks_strings_and_unused_code_stay_on_lua53() {
         "require 'json'",
     ] {
         let outcome = load(source).ended(0);
-        assert!(outcome.out.contains("lua_version=5.3") && outcome.err.is_empty(), "{source}: {outcome:#?}");
+        let only_notes = outcome.err.lines().all(|line| line.contains(MOVED));
+        assert!(outcome.out.contains("lua_version=5.3") && only_notes, "{source}: {outcome:#?}");
+    }
+}
+
+const MOVED: &str = "note: running on Lua 5.3, but SPLAY 0.6.0 chose LuaJIT";
+
+#[test]
+fn a_script_that_has_moved_to_lua53_gets_a_note() {
+    for (source, has_moved) in [
+        ("local ok, log = pcall(require, 'splay.log')", true),
+        ("local function unused() return loadstring '' end", true),
+        ("local ok, bit = pcall(require, 'bit32') if not ok then bit = require 'bit' end", true),
+        ("local tools = require 'tools' function flush() tools.new(1) end", true),
+        ("local unpack = table.unpack or unpack function flush() unpack {} end", false),
+        ("if _VERSION == 'Lua 5.1' then loadstring '' end", false),
+        ("local name = 'splay.example.org'", false),
+        ("", false),
+    ] {
+        let outcome = load(source).ended(0);
+        assert!(outcome.out.contains("lua_version=5.3"), "{source}: {outcome:#?}");
+        assert_eq!(outcome.err.contains(MOVED), has_moved, "{source}: {outcome:#?}");
     }
 }
 

@@ -219,7 +219,10 @@ fn unclear_names_are_reported() {
     assert!(said.contains("`Oslo` is both a group and a site"), "{said}");
     assert_eq!(recorded_faults(&workspace), ["pause {1..2}", "pause {1}"]);
     let said = run("--topology net.csv --faults", "at 1s crash Oslo\nat 2s restart Oslo").ended(0).err;
-    assert!(said.contains("`restart {1}` has no effect on crashed nodes"), "{said}");
+    assert!(
+        said.contains("restart Oslo`, but none of its nodes was running; to bring crashed nodes back"),
+        "{said}"
+    );
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Reads and checks the scripts that `--churn` and `--faults` name.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use splay_common::failure::Failure;
 use splay_model::churn::{ChurnSchedule, ChurnTrace, ExpandOptions};
@@ -10,6 +11,8 @@ use splay_model::scenario::{FaultPlan, TestbedFaults};
 use splay_model::script::Script;
 use splay_model::seed::Seed;
 use splay_protocol::submission::Submission;
+use splay_report::Engine;
+use splay_reporters::script_audit::{AskedChurn, ScriptAudit};
 use splay_runtime::vm::compile_in_new_state;
 
 use crate::input::churn::{self, ExpandedChurn};
@@ -47,6 +50,10 @@ pub fn initial_instances(churn: Option<&Path>, instances: u32) -> Option<u32> {
 }
 
 impl Scenario {
+    pub fn of_churn(churn: Option<ExpandedChurn>) -> Scenario {
+        Scenario { churn, ..Scenario::default() }
+    }
+
     /// Reads the files. Each may have rules of churn and of faults, but only one file may have rules of a kind.
     pub fn load(source: &ScenarioSource<'_>) -> Result<Scenario, Failure> {
         let mut scenario = Scenario::default();
@@ -174,6 +181,48 @@ impl Scenario {
     /// As [`Scenario::fault_plan`], also without faults.
     pub fn plan_or_empty(&self, instances: u32, seed: Seed) -> Result<FaultPlan, Failure> {
         Ok(self.fault_plan(instances, seed)?.unwrap_or_else(|| FaultPlan::empty(instances, seed)))
+    }
+
+    /// Prepares to compare the rules with a run that follows `plan`. `None`: there are no rules.
+    pub fn audit(&self, plan: FaultPlan, engine: Engine, time_limit: Duration) -> Option<ScriptAudit> {
+        let mut asked = Vec::new();
+        if let Some(churn) = &self.churn {
+            if churn.rules.is_empty() {
+                asked.extend(AskedChurn::of_trace(&churn.trace.schedule()));
+            }
+            for rule in &churn.rules {
+                if !churn.warnings.iter().any(|warning| warning.line == rule.span.line) {
+                    asked.extend(AskedChurn::of_rule(rule));
+                }
+            }
+        }
+        if let Some(script) = self.faults() {
+            asked.extend(script.faults.iter().filter_map(AskedChurn::of_fault));
+        }
+        if asked.is_empty() && plan.rules().is_empty() {
+            return None;
+        }
+        Some(ScriptAudit::new(plan, asked, engine, time_limit))
+    }
+
+    /// Like [`Scenario::audit`], with the plan that the splayds make for a job. `churn` is the job's whole
+    /// schedule.
+    pub fn audit_of_job(
+        &self,
+        job: &Submission,
+        population: u32,
+        churn: Option<ChurnSchedule>,
+        seed: Seed,
+    ) -> Result<Option<ScriptAudit>, Failure> {
+        let mut plan = FaultPlan::empty(population, seed);
+        if let Some(text) = &job.faults {
+            let groups = Groups::of_environment(&job.environment.variables, population);
+            plan = TestbedFaults::parse(text)
+                .and_then(|faults| faults.plan(population, &groups, churn, seed))
+                .map_err(|error| Failure::Usage(format!("--faults: {}", error.message)))?;
+        }
+        let time_limit = Duration::try_from_secs_f64(job.max_time).unwrap_or(Duration::MAX);
+        Ok(self.audit(plan, Engine::Testbed, time_limit))
     }
 
     /// Adds the faults to a job. A testbed carries out joins and leaves of named nodes as churn.

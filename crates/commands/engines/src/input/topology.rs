@@ -182,7 +182,7 @@ pub fn be_silent_about_topologies() {
 }
 
 /// Prints a message, unless it was printed before: the runs of a hunt read the same file.
-fn tell_once(tell: fn(&str), message: String) {
+pub(super) fn tell_once(tell: fn(&str), message: String) {
     let mut told = TOLD.lock().expect("nothing panics while it is locked");
     if let Some(told) = told.as_mut()
         && !told.contains(&message)

@@ -6,17 +6,21 @@ use std::sync::Arc;
 
 use splay_common::failure::Failure;
 use splay_model::script::Script;
+use splay_reporters::warnings::remark;
 
 use crate::input::churn;
+use crate::input::topology::tell_once;
 
 /// Completes a script that was read from `path`.
 pub fn read(script: &mut Script, path: &Path) -> Result<(), Failure> {
     script.read_traces(|name| {
         let path = path.with_file_name(name);
-        let trace = splay_import::rate_trace::parse(&churn::read(&path)?);
-        trace
-            .map(|trace| Some(Arc::new(trace)))
-            .map_err(|error| Failure::Source { path, error: error.into() })
+        let (trace, reading) = splay_import::rate_trace::parse(&churn::read(&path)?)
+            .map_err(|error| Failure::Source { path: path.clone(), error: error.into() })?;
+        if let Some(reading) = reading {
+            tell_once(remark, format!("{}: {reading}", path.display()));
+        }
+        Ok(Some(Arc::new(trace)))
     })
 }
 

@@ -31,7 +31,7 @@ pub struct JobRequest {
     pub submission: Submission,
     /// Names of the native libraries that the job needs.
     pub native: Vec<String>,
-    pub churn: Option<ExpandedChurn>,
+    pub scenario: Scenario,
     /// Describes the job for its results folder. It names no machines yet.
     pub spec: TestbedSpec,
 }
@@ -92,14 +92,15 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
             submission.seeding = Some(seed.seeding);
         }
     }
+    let mut scenario = Scenario::of_churn(expanded.clone());
     if let Some(path) = &faults {
-        let mut scenario =
-            Scenario::load(&ScenarioSource { faults: Some(path), ..ScenarioSource::default() })?;
+        scenario = Scenario::load(&ScenarioSource { faults: Some(path), ..ScenarioSource::default() })?;
         if std::mem::replace(&mut scenario.churn, expanded.clone()).is_some() {
             return Err(Failure::Usage(format!("{}: pass churn rules with --churn", path.display())));
         }
         scenario.check_real(true)?;
-        scenario.with_groups(&groups, nodes, &sites)?.submit_faults(&mut submission, nodes, seed)?;
+        scenario = scenario.with_groups(&groups, nodes, &sites)?;
+        scenario.submit_faults(&mut submission, nodes, seed)?;
     }
     if let Some(time) = task.check_time {
         set_check_time(&mut submission, time);
@@ -135,7 +136,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
     let submitter = Submitter::Submit(Box::new(task.clone()));
     let mut spec = TestbedSpec::new(common, Testbed { machines: String::new(), real, submitter });
     spec.set_nodes(nodes, groups);
-    Ok(JobRequest { submission, native, churn: expanded, spec })
+    Ok(JobRequest { submission, native, scenario, spec })
 }
 
 /// Checks churn, so that an error names its line, and writes the nodes of `-n` into a script. Controllers of all releases, and

@@ -1,9 +1,7 @@
 //! Warns when a run restarts an instance whose program has declared, with `check.assume_no`, that it can't survive that.
-//! Also warns of a `restart` rule that does nothing, because a crash keeps its nodes down.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use splay_model::faults::{Fault, NodeSet};
 use splay_model::groups::Groups;
 use splay_report::event::{Event, EventKind};
 use splay_report::{CheckReport, InstanceNumber};
@@ -16,37 +14,11 @@ pub struct RestartWarning {
     groups: Groups,
     /// By reason, the instances that must not restart. `None`: the user has been warned.
     fragile: BTreeMap<String, Option<BTreeSet<InstanceNumber>>>,
-    /// The nodes of each crash that hasn't ended.
-    crashes: Vec<NodeSet>,
-    has_warned_of_crash: bool,
 }
 
 impl RestartWarning {
     pub fn new(groups: Groups) -> RestartWarning {
-        RestartWarning { groups, fragile: BTreeMap::new(), crashes: Vec::new(), has_warned_of_crash: false }
-    }
-
-    fn follow(&mut self, fault: &Fault, is_over: bool) {
-        match fault {
-            Fault::Crash { nodes, .. } if is_over => {
-                if let Some(index) = self.crashes.iter().position(|crashed| crashed == nodes) {
-                    self.crashes.swap_remove(index);
-                }
-            }
-            Fault::Crash { nodes, .. } => self.crashes.push(nodes.clone()),
-            Fault::Restart { nodes: NodeSet::Numbers(nodes), .. }
-                if !nodes.is_empty() && !self.has_warned_of_crash =>
-            {
-                let is_down = |node: &u32| self.crashes.iter().any(|crashed| crashed.contains(*node));
-                if nodes.iter().all(is_down) {
-                    self.has_warned_of_crash = true;
-                    warn(&format!(
-                        "`{fault}` has no effect on crashed nodes; to bring them back, give the crash a duration, such as `for 5s`"
-                    ));
-                }
-            }
-            _ => {}
-        }
+        RestartWarning { groups, fragile: BTreeMap::new() }
     }
 
     /// `fault` is a word of `check.assume_no`, such as `restart:1-3`.
@@ -78,7 +50,6 @@ impl Reporter for RestartWarning {
                     }
                 }
             }
-            EventKind::Fault { parsed: Some(fault), over, .. } => self.follow(fault, *over),
             _ => {}
         }
         Ok(())

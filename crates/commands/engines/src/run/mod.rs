@@ -68,6 +68,8 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
     let files = if spec.common.sandbox { results.folder() } else { ".".as_ref() };
     results.write_json(HOSTS_FILE, &[host::record(host::name(), files)])?;
     let mut sink = folder.sink(&task.results, &task.output, &spec)?;
+    let audited = plan.clone().unwrap_or_else(|| FaultPlan::empty(spec.instances, spec.seed()));
+    sink.set_audit(scenario.audit(audited, splay_report::Engine::Local, spec.common.deadline()));
     if let Some(path) = &task.trace {
         sink.add(Perfetto::create(path, &nodes)?);
     }

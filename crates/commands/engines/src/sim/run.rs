@@ -8,6 +8,7 @@ use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_common::shell::shell_line;
 use splay_model::quantity::duration_text;
+use splay_report::Engine;
 use splay_report::checks::CheckKind;
 use splay_report::event::StopCause;
 use splay_reporters::perfetto::Perfetto;
@@ -84,6 +85,8 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     }
     let results = &folder.results;
     let mut sink = folder.sink(&task.results, &task.output, spec)?;
+    let plan = scenario.plan_or_empty(spec.instances, spec.seed())?;
+    sink.set_audit(scenario.audit(plan.clone(), Engine::Simulator, spec.common.deadline()));
     if let Some(path) = &task.trace {
         sink.add(Perfetto::create(path, &nodes(spec.instances, spec.engine.port))?);
     }
@@ -94,10 +97,7 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     let reporter = Arc::new(Mutex::new(reporter));
     let interrupt = listen(&reporter)?;
     let (_files, mut simulation) = match forked {
-        Some(forked) => {
-            let faults = scenario.plan_or_empty(spec.instances, spec.seed())?;
-            forked.adopt(faults, results.folder(), &mut lock(&reporter))?
-        }
+        Some(forked) => forked.adopt(plan, results.folder(), &mut lock(&reporter))?,
         None => {
             let files = InstanceFolders::within(results.folder())?;
             let config = options::configuration(spec, &scenario, program, network, &files)?;

@@ -11,16 +11,20 @@ use splay_common::failure::{
 };
 use splay_common::interrupt::Interrupt;
 use splay_common::pool::{cores, execute_all};
+use splay_model::departure::{Departure, DepartureKind};
 use splay_report::checks::{CheckState, Checks};
 use splay_reporters::progress;
 use splay_reporters::results::{ReadError, Results, read_after_exit};
 use splay_reporters::summary::Summary;
+use splay_reporters::warnings;
 use splay_runtime::program::Program;
 
 use super::args::{Seeds, SimArgs};
 use super::run_reporter::{SIMULATION, SimulationFile};
 use super::spec::SimSpec;
 use super::task::SimTask;
+
+const MAX_PRINTED_DEPARTURES: usize = 10;
 
 /// The result of a seed in seeds.json.
 #[derive(Debug, Default, Serialize)]
@@ -37,6 +41,7 @@ struct SeedResult {
     threads_died: u64,
     last_line: String,
     checks: Checks,
+    departures: Vec<Departure>,
 }
 
 impl SeedResult {
@@ -56,6 +61,7 @@ impl SeedResult {
         if let Some(summary) = Summary::read_after_exit(folder, exit)? {
             row.failed = summary.failed.into();
             row.threads_died = summary.usage.fields.thread_errors;
+            row.departures = summary.departures;
             row.checks = summary.checks.unwrap_or_default();
         }
         Ok(row)
@@ -96,6 +102,7 @@ pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
             "not checked: {idle} of the seeds never exercised one of the checks; see seeds.json"
         ));
     }
+    print_departures(&rows);
     let passed = rows.iter().filter(|row| row.status == 0).count();
     let outcome_of = |row: &SeedResult| if row.status == 0 { "passed" } else { "failed" };
     let outcome = match (seeds.list(), &rows[..]) {
@@ -114,6 +121,26 @@ pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
         () if passed < rows.len() => STATUS_INSTANCE_FAILED,
         () => 0,
     }))
+}
+
+/// Leaves out the gaps of checks and the warnings about input files, which this process has already printed.
+fn print_departures(rows: &[SeedResult]) {
+    let told = warnings::of_command();
+    let is_new = |departure: &&Departure| {
+        warnings::is_prominent(departure)
+            && departure.kind != DepartureKind::CheckGap
+            && !told.contains(departure)
+    };
+    let runs = rows
+        .iter()
+        .map(|row| (row.seed.to_string(), row.departures.iter().filter(is_new).cloned().collect()));
+    let lines = warnings::of_runs(runs, "seed");
+    for line in lines.iter().take(MAX_PRINTED_DEPARTURES) {
+        print_status(line);
+    }
+    if lines.len() > MAX_PRINTED_DEPARTURES {
+        print_status(&format!("and {} more, listed in seeds.json", lines.len() - MAX_PRINTED_DEPARTURES));
+    }
 }
 
 fn run_all(

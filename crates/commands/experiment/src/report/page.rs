@@ -55,6 +55,7 @@ impl Report<'_> {
             page += &self.comparison_html(&self.experiment.plots[at], &comparisons[at]);
         }
         page += &verdicts::paragraphs(self.notes());
+        page += &verdicts::paragraphs(crate::departures::minor_notes(&self.records));
         page += &self.html_tables()?;
         page += &self.links_to_tables();
         page += &self.checks_html();

@@ -12,11 +12,13 @@ use std::time::Duration;
 
 use splay_common::failure::Failure;
 use splay_model::churn::{ChurnEvent, NodeAction};
-use splay_model::departure::DepartureKind;
+use splay_model::departure::{Departure, DepartureKind};
 use splay_model::faults::{CrashMode, Effect, Fault, NodeSet, Row, Targets};
 use splay_model::scenario::{ScenarioChange, ScenarioReport};
 use splay_report::checks::{Check, CheckKind, Gap};
 use splay_reporters::check_results::{CheckResults, VerdictState};
+use splay_reporters::seeds::ProgramSeeds;
+use splay_reporters::warnings::Departures;
 use splay_runtime::host::{CheckReport, EndReason, InstanceMode, NO_FAILURE, Report};
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
@@ -95,8 +97,9 @@ struct RunMonitor {
     found: Option<FoundViolation>,
     excused: Option<FoundViolation>,
     excuses_eventually: bool,
-    warnings: Vec<String>,
     thresholds: Vec<String>,
+    departures: Departures,
+    seeds: ProgramSeeds,
     failure: Option<(u32, String)>,
     finished: u32,
     check_results: CheckResults,
@@ -168,8 +171,8 @@ impl RunMonitor {
             found: self.found,
             excused: self.excused,
             excuses_eventually: self.excuses_eventually,
-            warnings: self.warnings,
             thresholds: self.thresholds,
+            departures: self.departures.all().iter().cloned().chain(self.seeds.departure()).collect(),
             failure: self.failure,
             finished: self.finished,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
@@ -213,7 +216,7 @@ impl RunMonitor {
         self.found.is_some()
     }
 
-    fn record_fault(&mut self, ScenarioReport { at, change }: ScenarioReport, population: u32) {
+    fn record_fault(&mut self, ScenarioReport { at, change, .. }: ScenarioReport, population: u32) {
         match change {
             ScenarioChange::FaultBegan(fault) => {
                 self.strikes += affected_nodes(&fault, population);
@@ -259,7 +262,7 @@ impl RunMonitor {
                     leave.to = Some(at);
                 }
                 self.record_fault(
-                    ScenarioReport { at, change: ScenarioChange::FaultBegan(fault) },
+                    ScenarioReport { at, change: ScenarioChange::FaultBegan(fault), occurrence: None },
                     population,
                 );
             }
@@ -282,7 +285,11 @@ impl RunMonitor {
             Report::Departure { departure, .. } if departure.kind == DepartureKind::Threshold => {
                 return self.thresholds.push(departure.to_string());
             }
-            Report::Departure { departure, .. } => return self.warnings.push(departure.to_string()),
+            Report::Departure { departure, .. } => return self.departures.add(&departure),
+            Report::Limit { limit, allowed, .. } => {
+                return self.departures.add(&Departure::of_limit(limit, allowed));
+            }
+            Report::Seeded { instance, seed, .. } => return self.seeds.add(instance, seed),
             Report::ThreadDied { instance, at, message, .. } => (at, instance, message),
             Report::Ended { instance, at, reason, .. } => match reason {
                 EndReason::Exit(status) if status != 0 => {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use splay_model::departure::Departure;
 use splay_report::Difference;
 use splay_report::checks::{CheckKind, Checks};
 use splay_reporters::attendance::Attendance;
@@ -50,9 +51,8 @@ pub struct Outcome<Injections = ()> {
     pub excused: Option<FoundViolation>,
     /// Some excused deadline was one of `check.eventually`. A fault only moves the deadline of `check.converges`.
     pub excuses_eventually: bool,
-    /// Warnings of the runtime.
-    pub warnings: Vec<String>,
-    /// Those about SPLAY's own bounds, which a hunt reports from any run.
+    pub departures: Vec<Departure>,
+    /// The warnings about SPLAY's own bounds, which a hunt reports from any run.
     pub thresholds: Vec<String>,
     /// The first instance that has failed or lost a thread, with the error.
     pub failure: Option<(u32, String)>,

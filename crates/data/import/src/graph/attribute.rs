@@ -41,6 +41,8 @@ const BEFORE_RATES: &[&str] = &[
     "capacity",
     "data_rate",
     "datarate",
+    "bit_rate",
+    "bitrate",
     "rate",
     "throughput",
     "link_speed",

@@ -41,14 +41,28 @@ pub(super) fn missing_pairs<'a>(list: &List<'a>, positions: &HashMap<&'a str, us
     all_pairs(positions.len()) - list.value.rows.iter().filter_map(pair).collect::<HashSet<_>>().len()
 }
 
+/// The end of a note that names those of these columns that contain amounts; empty if none does.
+pub(super) fn unused_columns<'a>(columns: impl IntoIterator<Item = &'a Column<'a>>) -> String {
+    let is_amount = |column: &&Column<'_>| {
+        let is_label = column.has(&[Word::Id, Word::From, Word::To, Word::Time, Word::Timestamp, Word::Date]);
+        !is_label
+            && column.most(|cell| measured(cell).is_some() || rate(cell).is_ok() || share(cell).is_ok())
+            && column.values().any(is_nonzero_amount)
+    };
+    let names: Vec<String> = columns.into_iter().filter(is_amount).map(ToString::to_string).collect();
+    if names.is_empty() { String::new() } else { format!("; not used: {}", names.join(", ")) }
+}
+
+/// Whether a column has a link's bandwidth, loss or queue.
+pub(super) fn names_property(column: &Column<'_>) -> bool {
+    let words = ["bandwidth", "bw", "throughput", "goodput", "bitrate", "capacity", "loss"];
+    matches!(Property::of(column.name), Property::Bandwidth { .. } | Property::Loss(_) | Property::Queue)
+        || words.iter().any(|word| column.header.has_word(word))
+        || crate::rate_trace::unit_in(column.name).is_some()
+}
+
 /// Warns about the bandwidths, losses and directed edges in a list of all pairs, which only sets latencies.
 pub(super) fn ignored_properties<'a>(list: &List<'a>, table: &Table<'_>) -> Vec<TopologyError> {
-    let names_property = |column: &Column<'_>| match Property::of(column.name) {
-        Property::Bandwidth { .. } | Property::Loss(_) | Property::Queue => true,
-        _ => ["bandwidth", "bw", "throughput", "capacity", "loss"]
-            .iter()
-            .any(|word| column.header.has_word(word)),
-    };
     let mut warnings = Vec::new();
     for column in list.other_columns().filter(|column| names_property(column)) {
         if column.values().any(is_nonzero_amount) {
@@ -154,16 +168,7 @@ impl Links {
         if mirrored > 0 {
             note += &format!("; {} used in both directions", counted(mirrored, "row"));
         }
-        let is_amount = |column: &&Column<'_>| {
-            let is_label = column.has(&[Word::Id, Word::From, Word::To, Word::Timestamp, Word::Date]);
-            !is_label
-                && column.most(|cell| measured(cell).is_some() || rate(cell).is_ok() || share(cell).is_ok())
-                && column.values().any(is_nonzero_amount)
-        };
-        let unused: Vec<String> = unused.into_iter().filter(is_amount).map(ToString::to_string).collect();
-        if !unused.is_empty() {
-            note += &format!("; not used: {}", unused.join(", "));
-        }
+        note += &unused_columns(unused);
         Ok(Links { milliseconds, graph, note, warnings })
     }
 

@@ -309,6 +309,8 @@ impl<'a> List<'a> {
         }
         (latencies.note, latencies.warnings) = (measured.note, measured.warnings);
         latencies.warnings.extend(links::ignored_properties(self, table));
+        latencies.note +=
+            &links::unused_columns(self.other_columns().filter(|column| !links::names_property(column)));
         Ok(Content::Pairs(latencies))
     }
 

@@ -314,7 +314,7 @@ fn every_table_has_a_note() {
         (
             "from,to,rtt_avg,rtt_cnt\na,b,8,5\na,b,10,5\nb,a,9,5\n",
             "from `from` to `to`, `rtt_avg` taken as ms, round trips halved; \
-             3 measurements of 2 pairs (line 3 repeats one), median",
+             3 measurements of 2 pairs (line 3 repeats one), median; not used: `rtt_cnt`",
         ),
         ("src,dst,cost\na,b,24\n", "from `src` to `dst`, `cost` taken as ms, one way; 1 measurement"),
         (

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::quantity::exact_rate_text;
 
@@ -81,6 +82,16 @@ impl RateTrace {
             () if !is_ascending(&steps) => Err("the times must ascend"),
             () if steps.iter().all(|(_, rate)| *rate == 0) => Err("no rate is more than 0"),
             () => Ok(RateTrace(Steps::Rates(steps))),
+        }
+    }
+
+    /// The time until the rate first differs from the one at the start; `None`: it never does.
+    pub fn first_change(&self) -> Option<Duration> {
+        match &self.0 {
+            Steps::Deliveries(steps) => Some(Duration::from_millis(steps[0].0)),
+            Steps::Rates(steps) => {
+                steps.iter().find(|(_, rate)| *rate != steps[0].1).map(|(at, _)| Duration::from_nanos(*at))
+            }
         }
     }
 

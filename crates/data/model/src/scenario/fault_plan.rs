@@ -34,6 +34,13 @@ pub enum FaultEvent {
     End(OccurrenceId, Fault),
 }
 
+impl FaultEvent {
+    pub fn occurrence(&self) -> OccurrenceId {
+        let (FaultEvent::Begin(id, _) | FaultEvent::End(id, _)) = self;
+        *id
+    }
+}
+
 /// A fault that waits for a step of a node.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StepFault {
@@ -78,6 +85,8 @@ pub struct FaultPlan {
     steps: Vec<(Duration, PlanStep)>,
     next: usize,
     active: ActiveFaults<OccurrenceId>,
+    /// The pauses that ended last, with the time of their end.
+    resumed: Vec<(Duration, Fault)>,
     /// Occurrences whose targets were chosen before the run.
     pub(super) chosen: Arc<BTreeMap<OccurrenceId, Fault>>,
     population: u32,
@@ -99,6 +108,7 @@ impl FaultPlan {
             steps: Vec::new(),
             next: 0,
             active: ActiveFaults::default(),
+            resumed: Vec::new(),
             chosen: Arc::default(),
             population,
             seed,
@@ -229,6 +239,7 @@ impl FaultPlan {
     /// Continues where another plan is. That one has not passed their [first difference](FaultPlan::first_difference).
     pub fn continue_from(&mut self, other: FaultPlan) {
         (self.steps, self.next, self.active) = (other.steps, other.next, other.active);
+        self.resumed = other.resumed;
         self.groups.extend(other.groups.into_iter().filter(|(name, _)| self.late_groups.contains_key(name)));
         self.schedule();
     }
@@ -296,6 +307,26 @@ impl FaultPlan {
         &self.rules[self.occurrences[id.0 as usize].rule as usize]
     }
 
+    /// All rules except joins and leaves.
+    pub fn rules(&self) -> &[FaultRule] {
+        &self.rules
+    }
+
+    /// The index of an occurrence's rule in [`FaultPlan::rules`].
+    pub fn rule_index(&self, id: OccurrenceId) -> usize {
+        self.occurrences[id.0 as usize].rule as usize
+    }
+
+    /// When an occurrence begins and ends.
+    pub fn period(&self, id: OccurrenceId) -> (Duration, Option<Duration>) {
+        let Occurrence { from, to, .. } = self.occurrences[id.0 as usize];
+        (from, to)
+    }
+
+    pub fn population(&self) -> u32 {
+        self.population
+    }
+
     /// Whether an occurrence ends before the run does.
     pub fn ends(&self, id: OccurrenceId) -> bool {
         self.occurrences[id.0 as usize].to.is_some()
@@ -311,7 +342,7 @@ impl FaultPlan {
     /// one before. A fault with an open [question](FaultPlan::question) holds the others up.
     pub fn due(&mut self, now: Duration, live: impl FnOnce() -> Vec<u32>) -> Option<FaultEvent> {
         loop {
-            let &(_, step) = self.steps.get(self.next).filter(|(at, _)| *at <= now)?;
+            let &(at, step) = self.steps.get(self.next).filter(|(at, _)| *at <= now)?;
             if self.question(now).is_some() {
                 return None;
             }
@@ -331,6 +362,12 @@ impl FaultPlan {
                 }
                 PlanStep::End(id) => {
                     if let Some(fault) = self.active.remove(id) {
+                        if matches!(fault, Fault::Pause(_)) {
+                            if self.resumed.last().is_some_and(|(earlier, _)| *earlier != at) {
+                                self.resumed.clear();
+                            }
+                            self.resumed.push((at, fault.clone()));
+                        }
                         return Some(FaultEvent::End(id, fault));
                     }
                 }

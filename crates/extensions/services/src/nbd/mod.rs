@@ -40,6 +40,7 @@ const PARTS: &[Part] = &[
     Part::hidden("splay.nbd_lua53"),
     Part::hidden("splay.nbd_luajit"),
     Part::hidden("splay.nbd_memory"),
+    Part::hidden("splay.nbd_earlier"),
     Part::hidden("splay.nbd_needs"),
     Part::hidden("splay.nbd_operators"),
     Part::hidden("splay.nbd_outline"),

@@ -63,6 +63,9 @@ impl TrafficAccount {
         counters.sent_bytes.set(used.0);
         counters.received_bytes.set(used.1);
         self.charged.set(used);
+        if let Some(&(limit, allowed, reached)) = allowance.refusal.get() {
+            cx.limit_met(limit, allowed, reached);
+        }
     }
 }
 

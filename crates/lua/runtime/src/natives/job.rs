@@ -32,6 +32,41 @@ struct JobTable {
     me: Cell<i32>,
     /// The nodes that the host has reported to be alive. Only `job.get_live_nodes()` shows them.
     reported_lists: RefCell<Option<NodeLists>>,
+    /// The first and the last of the latest calls to `job.nodes()`, as long as its list has had nodes that
+    /// aren't alive.
+    stale_polls: Cell<Option<(Duration, Duration)>>,
+}
+
+/// The host's reports lag behind churn, so for a moment the two lists can differ although no instance has
+/// exited.
+const MIN_POLLING: Duration = Duration::from_secs(1);
+
+/// Notes that the program has called `job.nodes()`.
+fn note_poll(cx: &Ctx) {
+    let Some(table) = cx.existing_extension::<JobTable>() else { return };
+    let Some(alive) = table.reported_lists.borrow().as_ref().map(|lists| lists.live().len()) else { return };
+    let mut polls = None;
+    if live_lists(cx).is_some_and(|lists| lists.live().len() > alive) {
+        polls = Some((table.stale_polls.get().map_or(cx.now(), |(first, _)| first), cx.now()));
+    }
+    table.stale_polls.set(polls);
+}
+
+/// Up to release 0.6.0, a testbed removed exited instances from `job.nodes()`, so programs could wait for it
+/// to shrink.
+pub(crate) fn warn_of_polling(cx: &Ctx) {
+    let Some((first, last)) = cx.existing_extension::<JobTable>().and_then(|table| table.stale_polls.get())
+    else {
+        return;
+    };
+    // A program that has been silent for longer than it had polled has moved on.
+    if last - first >= MIN_POLLING && cx.driver().now().saturating_sub(last) <= last - first {
+        cx.warn("polling of nodes", || {
+            "an instance was still polling `job.nodes()` when it was stopped. That list keeps the \
+             instances that have exited; to wait for their exits, use `job.get_live_nodes()`"
+                .to_owned()
+        });
+    }
 }
 
 /// The present lists, if churn has changed them since the instance started.

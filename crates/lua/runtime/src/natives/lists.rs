@@ -15,10 +15,10 @@ use crate::vm::{LuaType, NativeError, NativeModule, Return, Stack};
 
 use super::function_table;
 use super::job::ListView;
-pub(crate) use random::digest as drawn_numbers;
 pub(super) use random::{
     Source as RandomSource, fraction as random_fraction, remember as remember_random, seed as seed_random,
 };
+pub(crate) use random::{digest as drawn_numbers, report_seed};
 
 /// The module.
 pub const MODULE: NativeModule = NativeModule {

@@ -45,6 +45,8 @@ pub(crate) const BUILTINS: Builtins = Builtins {
     install_own: base::install_own,
     seed_random,
     drawn_numbers: lists::drawn_numbers,
+    report_seed: lists::report_seed,
+    warn_of_polling: job::warn_of_polling,
     close_marks: measure::close_marks,
     close_sockets: socket::dropped::close_remaining_sockets,
     push_arguments: base::push_arguments,

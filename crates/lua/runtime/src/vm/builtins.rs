@@ -20,6 +20,10 @@ pub(crate) struct Builtins {
     pub seed_random: fn(&Ctx, Stack, seed: u64),
     /// A digest of the random numbers that the instance has drawn.
     pub drawn_numbers: fn(&Ctx) -> u64,
+    /// Reports what only the end of an instance shows about its use of random numbers.
+    pub report_seed: fn(&Ctx),
+    /// Warns if an instance that is being stopped still waits for `job.nodes()` to shrink.
+    pub warn_of_polling: fn(&Ctx),
     /// Ends the measured periods of a program that has ended by itself.
     pub close_marks: fn(&Ctx),
     /// Closes the socket objects of a program that has ended, in the same order in every kind of Lua state.

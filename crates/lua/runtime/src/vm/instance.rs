@@ -306,6 +306,10 @@ impl Instance {
         if matches!(reason, EndReason::Finished | EndReason::Exit(_)) {
             (BUILTINS.close_marks)(cx);
         }
+        if reason == EndReason::Stopped {
+            (BUILTINS.warn_of_polling)(cx);
+        }
+        (BUILTINS.report_seed)(cx);
         cx.drop_queued();
         let view = self.view();
         cx.end_evaluations();

@@ -1,10 +1,11 @@
 //! Executes the orders of a scenario on a worker, for every engine.
 
+use splay_model::departure::Departure;
 use splay_model::faults::Fault;
 use splay_model::scenario::{OccurrenceId, Order, StartOrder};
 
 use super::Worker;
-use crate::host::{InstanceConfig, InstanceMode, InstanceNumber};
+use crate::host::{InstanceConfig, InstanceMode, InstanceNumber, Report};
 
 /// The parts of an order that differ between engines.
 pub trait ScenarioEngine {
@@ -19,6 +20,14 @@ pub trait ScenarioEngine {
 
     /// Removes a fault from the network.
     fn end_fault(&mut self, id: OccurrenceId, fault: &Fault);
+}
+
+impl Worker {
+    /// Reports a departure that concerns no single instance.
+    pub fn depart(&self, departure: Departure) {
+        let at = self.driver.borrow().wall();
+        (self.sink.borrow_mut())(Report::Departure { instance: 0, at, departure: Box::new(departure) });
+    }
 }
 
 /// Executes an order. Orders for instances that the worker does not host have no effect.

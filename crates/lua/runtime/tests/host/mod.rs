@@ -37,6 +37,7 @@ pub fn run(file: &Path, arguments: &[&str], jobs: Vec<Option<Job>>, limit: Durat
             Report::Ended { reason, .. } => outcome.ends.push(reason),
             Report::Started { .. }
             | Report::Limit { .. }
+            | Report::Seeded { .. }
             | Report::Departure { .. }
             | Report::Layer { .. }
             | Report::Viewed { .. }

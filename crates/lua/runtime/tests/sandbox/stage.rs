@@ -145,6 +145,7 @@ impl Stage {
                 Report::Ended { instance, reason, .. } => format!("{instance} END {reason:?}"),
                 Report::Started { .. }
                 | Report::Limit { .. }
+                | Report::Seeded { .. }
                 | Report::Departure { .. }
                 | Report::Layer { .. }
                 | Report::Viewed { .. }

@@ -45,11 +45,11 @@ impl Simulation {
                         self.worker.warn(warning);
                     }
                     if let Some(warning) = self.scenario.answer(selection.matches()) {
-                        self.worker.warn(warning);
+                        self.worker.depart(warning);
                     }
                 }
                 Some(Due::Fault(event)) => {
-                    self.report(ScenarioChange::from(&event));
+                    self.report(ScenarioChange::from(&event), Some(event.occurrence()));
                     let loses_power = is_power_failure(&event);
                     let worker = &self.worker;
                     let orders = self.scenario.apply_fault(event, instances, |node| worker.is_live(node));
@@ -75,7 +75,7 @@ impl Simulation {
         orders.into_iter().for_each(|order| self.apply_order(order, loses_power));
     }
 
-    fn report(&mut self, change: ScenarioChange) {
+    fn report(&mut self, change: ScenarioChange, occurrence: Option<OccurrenceId>) {
         let at = self.now();
         self.excuses.follow(at, &change);
         let (instance, text) = match &change {
@@ -84,12 +84,12 @@ impl Simulation {
             ScenarioChange::FaultEnded(fault) => (0, format!("end of {fault}")),
         };
         self.recorder.borrow_mut().record(nanoseconds(at), EntryKind::Fault, instance, &[text.as_bytes()]);
-        self.scenario_reports.push(ScenarioReport { at, change });
+        self.scenario_reports.push(ScenarioReport { at, change, occurrence });
     }
 
     fn apply_churn(&mut self, event: ChurnEvent) {
         let applied = self.worker.is_live(event.node) || event.action == NodeAction::Start;
-        self.report(ScenarioChange::Churn { event, applied });
+        self.report(ScenarioChange::Churn { event, applied }, None);
         let order = self.scenario.apply_churn(event);
         self.apply_order(order, false);
     }

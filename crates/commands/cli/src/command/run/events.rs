@@ -9,7 +9,7 @@ use splay_protocol::api::{CHURN_NOT_KEPT, JobEvent, JobEventKind, JobState, TIME
 use splay_protocol::job_reports::{JobReport, ReportKind, SentRow};
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 use splay_report::event::{Event, EventKind, StopCause};
-use splay_report::{EndReason, MessageCounts, OutputStream, ResourceUsage, Sample, SentTraffic};
+use splay_report::{EndReason, MessageCounts, OutputStream, ProgramSeed, ResourceUsage, Sample, SentTraffic};
 use splay_reporters::job_checks::check_report;
 use splay_reporters::run_state::{JobOutcome, first_line};
 
@@ -65,8 +65,7 @@ impl Translator {
             }
             JobEventKind::State { .. } => {}
             JobEventKind::Limit { position, limit, allowed, .. } => {
-                let text = format!("an instance reached the limit {limit} of {allowed}");
-                kinds.push(departed(position, Departure::warning(Cause::Program, text)));
+                kinds.push(departed(position, Departure::of_limit(&limit, allowed)));
             }
             JobEventKind::Moved { position, from, .. } => {
                 let text = format!("the instances of {from} start again elsewhere, without their files");
@@ -141,9 +140,10 @@ impl Translator {
                     |SentRow { group, kind, messages, bytes }| SentTraffic { group, kind, messages, bytes };
                 EventKind::Sent { rows: rows.into_iter().map(row).collect() }
             }
-            ReportKind::Fault { number, fault, over, .. } => {
-                self.faults.insert(number).then_some(EventKind::Fault { fault, over, parsed: None })?
-            }
+            ReportKind::Fault { number, fault, over, .. } => self
+                .faults
+                .insert(number)
+                .then_some(EventKind::Fault { fault, over, parsed: None, occurrence: None })?,
             // The controller stores reports unread, so nobody has checked their positions.
             _ if !(1..=self.instances).contains(&instance) => return None,
             ReportKind::Output { kind, text } => {
@@ -167,6 +167,9 @@ impl Translator {
             | ReportKind::Operation { .. }
             | ReportKind::Verdict { .. } => {
                 EventKind::Checked { instance, check: Box::new(check_report(what)?) }
+            }
+            ReportKind::Seeded { bits, is_from_clock } => {
+                EventKind::Seeded { instance, seed: ProgramSeed { bits, is_from_clock } }
             }
             ReportKind::Sample { name, value, key } => {
                 EventKind::Measured { samples: vec![Sample { instance, at, name, value, key }] }

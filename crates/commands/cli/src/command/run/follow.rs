@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_common::program_files::module_files;
-use splay_engines::input::churn::ExpandedChurn;
 use splay_engines::input::run_args::{OutputArgs, ResultsArgs};
+use splay_engines::input::scenario::Scenario;
 use splay_engines::job::spec::TestbedSpec;
 use splay_engines::report::draw::draw;
 use splay_engines::report::run_folder::RunFolder;
@@ -49,7 +49,7 @@ const MAX_DRIFT: f64 = 0.001;
 pub struct JobRun<'a> {
     pub submit: &'a Submit,
     pub spec: &'a TestbedSpec,
-    pub churn: Option<&'a ExpandedChurn>,
+    pub scenario: &'a Scenario,
     pub results: &'a ResultsArgs,
     pub output: &'a OutputArgs,
     pub interrupt: &'a Interrupt,
@@ -65,9 +65,15 @@ impl JobRun<'_> {
         let schedule =
             churn.map(|text| expand_schedule(text, spec.seed())).transpose().map_err(Failure::Usage)?;
         code::await_other_machines();
-        let mut folder = RunFolder::create(self.results, spec, self.churn)?;
+        let mut folder = RunFolder::create(self.results, spec, self.scenario.churn.as_ref())?;
         place_instances(spec, &spec.engine.real, &mut folder)?;
-        let sink = folder.sink(self.results, self.output, spec)?;
+        let mut sink = folder.sink(self.results, self.output, spec)?;
+        sink.set_audit(self.scenario.audit_of_job(
+            &self.submit.submission,
+            spec.instances,
+            schedule.clone(),
+            spec.seed(),
+        )?);
         let Submitted { id, .. } = client.send("POST", "/jobs", self.submit)?;
         if testbed.is_none() && !self.output.quiet {
             print_status(&format!("job {id} submitted (seed {})", spec.seed()));

@@ -82,7 +82,7 @@ fn execute_on(target: &Target, command: &RunCommand, mut task: RunTask) -> Resul
     let run = JobRun {
         submit: &submit,
         spec: &spec,
-        churn: scenario.churn.as_ref(),
+        scenario: &scenario,
         results: &task.results,
         output: &task.output,
         interrupt: &interrupt,

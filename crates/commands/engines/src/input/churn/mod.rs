@@ -10,7 +10,7 @@ use splay_import::text;
 use splay_model::churn::{ChurnTrace, ExpandOptions, expand_for_job, order_rules};
 use splay_model::groups::{Group, Groups};
 use splay_model::quantity::duration;
-use splay_model::script::{Script, SourceError, is_script_text};
+use splay_model::script::{ChurnRule, Script, SourceError, is_script_text};
 use splay_reporters::warnings;
 
 use crate::input::run_args::SeedingArgs;
@@ -72,6 +72,8 @@ pub struct ExpandedChurn {
     pub trace: ChurnTrace,
     pub origin: Origin,
     pub warnings: Vec<SourceError>,
+    /// Empty for a trace.
+    pub rules: Vec<ChurnRule>,
 }
 
 impl ExpandedChurn {
@@ -139,7 +141,7 @@ pub fn interpret(
 ) -> Result<ExpandedChurn, SourceError> {
     if splay_import::churn::trace::is_trace(text) {
         let trace = splay_import::churn::trace::parse(text)?;
-        return Ok(ExpandedChurn { trace, origin: Origin::Trace, warnings: Vec::new() });
+        return Ok(ExpandedChurn { trace, origin: Origin::Trace, warnings: Vec::new(), rules: Vec::new() });
     }
     let script = parse_script(text)?;
     if script.churn.is_empty() {
@@ -152,7 +154,7 @@ pub fn interpret(
     let place = |nodes, groups: &Groups| sites.sites(nodes, groups).map_err(|failure| failure.to_string());
     let expansion = expand_for_job(&script, initial, groups, place, settings)?;
     let origin = Origin::Script { rules, seed: expansion.seed, ordered };
-    Ok(ExpandedChurn { trace: expansion.trace, origin, warnings: expansion.warnings })
+    Ok(ExpandedChurn { trace: expansion.trace, origin, warnings: expansion.warnings, rules: script.churn })
 }
 
 /// The text of a file, or of standard input for `-`.

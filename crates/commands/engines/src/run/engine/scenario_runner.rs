@@ -206,7 +206,7 @@ impl ScenarioRunner<'_> {
         let applied = self.worker.is_live(event.node) || event.action == NodeAction::Start;
         let order = self.scenario.apply_churn(event);
         apply(self, order);
-        self.report(ScenarioChange::Churn { event, applied });
+        self.report(ScenarioChange::Churn { event, applied }, None);
     }
 
     /// Asks this worker's instances, and passes the answer to the scenario once the other workers have asked theirs.
@@ -226,7 +226,7 @@ impl ScenarioRunner<'_> {
         }
         if let Some(warning) = self.scenario.answer(selection.matches()) {
             if targets.first_report(self.fault_changes) {
-                self.worker.warn(warning);
+                self.worker.depart(warning);
             }
             self.fault_changes += 1;
         }
@@ -234,7 +234,7 @@ impl ScenarioRunner<'_> {
 
     fn apply_fault(&mut self, event: FaultEvent) {
         if self.run.targets.first_report(self.fault_changes) {
-            self.report(ScenarioChange::from(&event));
+            self.report(ScenarioChange::from(&event), Some(event.occurrence()));
         }
         self.fault_changes += 1;
         let worker = &self.worker;
@@ -252,8 +252,12 @@ impl ScenarioRunner<'_> {
         }
     }
 
-    fn report(&self, change: ScenarioChange) {
-        (self.factory.report)(DispatcherInput::Scenario(ScenarioReport { at: self.now(), change }));
+    fn report(&self, change: ScenarioChange, occurrence: Option<OccurrenceId>) {
+        (self.factory.report)(DispatcherInput::Scenario(ScenarioReport {
+            at: self.now(),
+            change,
+            occurrence,
+        }));
     }
 }
 

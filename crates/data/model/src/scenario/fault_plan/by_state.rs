@@ -10,6 +10,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use super::{FaultPlan, OccurrenceId, PlanStep};
+use crate::departure::{Cause, Departure, DepartureKind};
 use crate::faults::{Effect, Fault, NodeSet};
 use crate::script::{FaultRule, NodeGroup, NodeSelector, RuleTime, SourceError, seconds_text};
 use crate::seed::{Purpose, SplitMix64};
@@ -33,6 +34,11 @@ impl FaultPlan {
         set.condition().is_some() || set.group().is_some_and(|name| self.late_groups.contains_key(name))
     }
 
+    /// Whether a rule has a `where`, or names a group that has one.
+    pub fn selects_by_state(&self, rule: &FaultRule) -> bool {
+        rule.fault.targets().iter().any(|set| self.depends_on_state(set))
+    }
+
     /// Returns whether the group's members are left open until a fault needs them.
     pub(super) fn define_late_group(&mut self, group: &NodeGroup, index: u64) -> Result<bool, SourceError> {
         if let Some(name) = group.nodes.group().filter(|name| self.late_groups.contains_key(*name)) {
@@ -50,7 +56,7 @@ impl FaultPlan {
     /// Rejects `where` in the rules whose nodes must be known before the run.
     pub(super) fn check_conditions(&self, rule: &FaultRule) -> Result<(), SourceError> {
         let name = match rule.fault.effect() {
-            _ if !rule.fault.targets().iter().any(|set| self.depends_on_state(set)) => return Ok(()),
+            _ if !self.selects_by_state(rule) => return Ok(()),
             _ if rule.before_step.is_some() => "before step",
             Effect::AccessLink | Effect::Membership | Effect::Identity => rule.fault.name(),
             _ => return Ok(()),
@@ -125,8 +131,8 @@ impl FaultPlan {
     }
 
     /// Takes the nodes that match the question, in ascending order; `None`: the engine has reported an error. Without any, the
-    /// fault doesn't happen, and the result may be a warning.
-    pub fn answer(&mut self, matches: Option<Vec<u32>>) -> Option<String> {
+    /// fault doesn't happen. The result warns of that, or of a choice that the author may not have expected.
+    pub fn answer(&mut self, matches: Option<Vec<u32>>) -> Option<Departure> {
         let (id, subject, selector) = self.open_selector()?;
         let mut nodes = matches.clone().unwrap_or_default();
         // As without `where`, the random sets of one rule have no node in common.
@@ -134,23 +140,47 @@ impl FaultPlan {
         {
             nodes.retain(|node| !self.selected.values().any(|taken| taken.contains(node)));
         }
+        let (from, _) = self.period(id);
+        let (at, name) = (seconds_text(from), self.rule(id).fault.name());
         if nodes.is_empty() {
-            let (at, name) = (seconds_text(self.occurrences[id.0 as usize].from), self.rule(id).fault.name());
             let warning = format!("at {at}s, no live node matches {selector}, so the {name} doesn't happen");
             self.selected.clear();
             self.next += 1;
-            return matches.map(|_| warning);
+            return matches
+                .map(|_| Departure::warning(Cause::Request, warning).of_kind(DepartureKind::UnusedRule));
         }
         let purpose = match subject {
             Subject::Group(_, number) => Purpose::FaultGroup(number),
             Subject::Set(_) => Purpose::FaultTargets(id.0),
         };
         let chosen = self.choose(selector, &nodes, &mut self.seed.stream(purpose));
+        let mut warning = None;
+        if chosen.members(self.population).len() < nodes.len()
+            && let Some(paused) = nodes.iter().find(|node| self.has_stale_state(**node, from))
+        {
+            let text = format!(
+                "at {at}s, {} nodes match and it chose {chosen}, although the state of node {paused} \
+                 dates from before its pause",
+                nodes.len()
+            );
+            let asked = format!("the {name} selects {selector}");
+            warning = Some(
+                Departure::warning(Cause::Request, text).although(asked).of_kind(DepartureKind::Targets),
+            );
+        }
         match subject {
             Subject::Group(name, _) => drop(self.groups.insert(name, chosen)),
             Subject::Set(index) => drop(self.selected.insert(index, chosen.members(self.population))),
         }
-        None
+        warning
+    }
+
+    /// Whether a node is paused, or has had no time to run since its pause ended. A former leader still
+    /// believes that it leads.
+    fn has_stale_state(&self, node: u32, now: Duration) -> bool {
+        let just_ended = self.resumed.iter().filter(|(at, _)| *at == now).map(|(_, fault)| fault);
+        let mut faults = self.active.of_node(node).map(|(_, fault)| fault).chain(just_ended);
+        faults.any(|fault| matches!(fault, Fault::Pause(nodes) if nodes.contains(node)))
     }
 
     /// Puts the selected nodes in place of each `where`. They leave the other sides of a partition, so that

@@ -47,6 +47,12 @@ local function load_script(script, parameters, options)
     plugin, reason = scripts.load(interpreter, source, script, parameters, options.dump, outline)
   end
   if not plugin then give_up(status_of(reason), reason) end
+  local earlier = not why and not options.lua and require("splay.nbd_earlier").why_luajit(sources)
+  if earlier then
+    complain("note: running on Lua 5.3, but SPLAY 0.6.0 chose LuaJIT, because " .. earlier
+      .. ". To keep reading data that the script stored then, pass --lua luajit; otherwise, pass "
+      .. "--lua 5.3")
+  end
   return plugin, interpreter
 end
 

@@ -1,8 +1,8 @@
 //! Options of a test with their defaults and ranges, and the listing that is printed before a test.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::traffic::engine::error::Error;
@@ -84,6 +84,8 @@ pub struct Allowance {
     sockets: AtomicU64,
     sent: AtomicU64,
     received: AtomicU64,
+    /// The first limit that refused something: its name, its value and the amount that was asked for.
+    pub refusal: OnceLock<(&'static str, u64, u64)>,
 }
 
 impl Allowance {
@@ -92,11 +94,17 @@ impl Allowance {
         Allowance { max_sockets, max_send_bytes, max_receive_bytes, ..Allowance::default() }
     }
 
+    #[cold]
+    fn refuse(&self, limit: &'static str, allowed: u64, reached: u64) -> Error {
+        self.refusal.get_or_init(|| (limit, allowed, reached));
+        Error::Limit(limit)
+    }
+
     pub(crate) fn open(&self) -> Result<(), Error> {
         let open = self.sockets.fetch_add(1, Ordering::Relaxed);
         if self.max_sockets > 0 && open >= self.max_sockets as u64 {
             self.sockets.fetch_sub(1, Ordering::Relaxed);
-            return Err(Error::Limit("max_sockets"));
+            return Err(self.refuse("max_sockets", self.max_sockets as u64, open + 1));
         }
         Ok(())
     }
@@ -110,7 +118,7 @@ impl Allowance {
     pub(crate) fn may_send(&self, bytes: usize) -> Result<(), Error> {
         match self.max_send_bytes {
             Some(max) if self.sent.load(Ordering::Relaxed).saturating_add(bytes as u64) > max => {
-                Err(Error::Limit("max_send_bytes"))
+                Err(self.refuse("max_send_bytes", max, self.used().0 + bytes as u64))
             }
             _ => Ok(()),
         }
@@ -125,7 +133,7 @@ impl Allowance {
     pub(crate) fn received(&self, bytes: usize) -> Result<(), Error> {
         let before = self.received.fetch_add(bytes as u64, Ordering::Relaxed);
         match self.max_receive_bytes {
-            Some(max) if before > max => Err(Error::Limit("max_receive_bytes")),
+            Some(max) if before > max => Err(self.refuse("max_receive_bytes", max, before)),
             _ => Ok(()),
         }
     }

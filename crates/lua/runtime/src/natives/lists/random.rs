@@ -1,7 +1,9 @@
 //! Draws the numbers that `math.random` would return, without a call for each.
 
+use std::cell::Cell;
 use std::sync::OnceLock;
 
+use crate::host::{ProgramSeed, Report};
 use crate::native;
 use crate::vm::raw::layout::RandomState;
 use crate::vm::{Ctx, NativeError, NativeFunction, REGISTRY, Return, Stack};
@@ -121,6 +123,33 @@ pub(in crate::natives) fn seed(cx: &Ctx, stack: Stack, seed: f64) {
     stack.pop(1);
 }
 
+/// The program's last seed, with the state that it gave the generator.
+#[derive(Default)]
+struct LastSeed(Cell<Option<(ProgramSeed, RandomState)>>);
+
+fn state_of_instance(cx: &Ctx, stack: Stack) -> RandomState {
+    // SAFETY: the registry or the instance keeps the generator, and nothing else uses it now.
+    unsafe { *generator_of_instance(cx, stack) }
+}
+
+/// Whether a number is within a day of the time since 1970, in seconds or any decimal fraction down to
+/// nanoseconds.
+fn is_time(cx: &Ctx, number: f64) -> bool {
+    let now = cx.driver().wall().as_secs_f64();
+    (0..=9).any(|digits| (number / 10_f64.powi(digits) - now).abs() < 86_400.0)
+}
+
+/// Reports the program's last seed, if anything has drawn a number since.
+pub(crate) fn report_seed(cx: &Ctx) {
+    let Some((seed, state)) = cx.existing_extension::<LastSeed>().and_then(|last| last.0.get()) else {
+        return;
+    };
+    if state != state_of_instance(cx, cx.main_stack()) {
+        let at = cx.driver().wall();
+        cx.report(Report::Seeded { instance: cx.number(), at, seed });
+    }
+}
+
 native! {
     /// `replacements(math.randomseed, compiled) -> random, randomseed`: functions that do the same as LuaJIT's, but refuse an empty
     /// interval, as Lua 5.1 does. All instances of a simulation have the same two. They are faster than a check in Lua,
@@ -144,6 +173,8 @@ native! {
         if stack.top() > 0 {
             let argument = stack.check_number(1)?;
             seed(cx, stack, cx.job.as_ref().map_or(argument, |job| job.lists.seed().of_program(argument)));
+            let last = ProgramSeed { bits: argument.to_bits(), is_from_clock: is_time(cx, argument) };
+            cx.extension::<LastSeed>().0.set(Some((last, state_of_instance(cx, stack))));
         }
         Ok(Return::Values(0))
     }

@@ -122,7 +122,17 @@ pub fn closed(cx: &Ctx, transport: Transport) {
 
 /// Whether TCP may bind a port.
 pub fn may_bind(cx: &Ctx, port: u16) -> Result<(), Restricted> {
-    check(cx, |guard| guard.may_bind(port))
+    let allowed = check(cx, |guard| guard.may_bind(port));
+    // Port 0 asks for any port, which no higher limit would allow.
+    if allowed.is_err()
+        && port != 0
+        && let InstanceMode::Sandboxed(sandbox) = cx.mode()
+        && let Some((first, last)) = sandbox.ports
+    {
+        let count = |from: u16, to: u16| u64::from(to - from) + 1;
+        cx.limit_met("ports", count(first, last), count(first.min(port), last.max(port)));
+    }
+    allowed
 }
 
 /// Address to bind in place of the program's own.

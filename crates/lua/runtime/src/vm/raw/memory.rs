@@ -29,6 +29,8 @@ struct HeapAccount {
     /// Bytes; 0: no limit.
     limit: Cell<usize>,
     enforced: Cell<bool>,
+    /// The size that the heap would have had after the last allocation that the limit refused; 0: none.
+    refused: Cell<usize>,
     /// Source of blocks; `None`: the global allocator.
     arena: Option<Arena>,
     /// Blocks come from the C library instead: see [`valgrind::is_memcheck`].
@@ -174,6 +176,16 @@ impl Heap {
     pub fn end(&self) {
         self.account().enforced.set(false);
     }
+
+    /// If the limit has refused an allocation since the last call, returns the limit and the size that was
+    /// asked for.
+    #[inline]
+    pub fn take_refusal(&self) -> Option<(usize, usize)> {
+        match self.account().refused.take() {
+            0 => None,
+            size => Some((self.account().limit.get(), size)),
+        }
+    }
 }
 
 impl Drop for Heap {
@@ -248,6 +260,7 @@ unsafe fn allocate_otherwise(
         }
         let old = if block.is_null() { 0 } else { old };
         if account.enforced.get() && new > old && used + (new - old) > account.limit.get() {
+            account.refused.set(used + (new - old));
             return ptr::null_mut();
         }
         let moved = match &account.arena {

@@ -158,6 +158,10 @@ impl Ctx {
         let code = caught(|| unsafe { ffi::lua_resume_(coroutine.state, arguments) });
         if let Some(heap) = &self.heap {
             heap.end();
+            // The program may have caught the error.
+            if let Some((allowed, reached)) = heap.take_refusal() {
+                self.limit_met("max_memory_bytes", allowed as u64, reached as u64);
+            }
         }
         (code, self.watch.as_ref().is_some_and(|watch| watch.end(self.main)))
     }

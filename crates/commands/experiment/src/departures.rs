@@ -1,0 +1,133 @@
+//! Gathers the departures of an experiment's runs for its terminal and its report, because nobody sees a
+//! run's own output.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use splay_common::shipped;
+use splay_model::departure::{Cause, Departure, DepartureKind, Severity};
+use splay_reporters::requests;
+use splay_reporters::warnings::{self, is_prominent};
+
+use crate::loaded::Loaded;
+use crate::plot::Plot;
+use crate::row::RunRecord;
+
+/// Most combinations of levels that get their own warning about one measure.
+const MAX_NAMED_COMBINATIONS: usize = 5;
+
+impl RunRecord {
+    /// Its notes and warnings, also those that an earlier release stored as text.
+    fn all_departures(&self) -> Vec<Departure> {
+        let mut all = self.departures.clone();
+        for text in &self.warnings {
+            all.push(Departure::warning(Cause::Unknown, text));
+        }
+        all
+    }
+
+    /// The cell of `run.warnings`.
+    pub fn warnings_text(&self) -> String {
+        let all = self.all_departures();
+        let doubts = all.iter().filter(|departure| departure.severity == Severity::Warning);
+        doubts.map(Departure::to_string).collect::<Vec<_>>().join("; ")
+    }
+}
+
+/// The runs' prominent departures and their machines' troubles.
+pub fn of_runs(records: &[RunRecord]) -> Vec<String> {
+    lines(records, |record| {
+        let mut all = record.all_departures();
+        // A run's own count includes the experiment's warm-up. `Loaded::failed_requests` has the right one.
+        all.retain(|departure| is_prominent(departure) && departure.kind != DepartureKind::FailedRequests);
+        for text in &record.troubles {
+            all.push(Departure::warning(Cause::Machine, text));
+        }
+        all
+    })
+}
+
+/// The remaining notes.
+pub fn minor_notes(records: &[RunRecord]) -> Vec<String> {
+    lines(records, |record| record.departures.iter().filter(|note| !is_prominent(note)).cloned().collect())
+}
+
+fn lines(records: &[RunRecord], chosen: impl Fn(&RunRecord) -> Vec<Departure>) -> Vec<String> {
+    warnings::of_runs(records.iter().map(|record| (record.id.clone(), chosen(record))), "run")
+}
+
+impl Loaded {
+    /// Prepares a run's notes and warnings for its record. They name the user's files instead of the copies
+    /// that the run read.
+    pub fn stored_departures(&self, departures: &[Departure]) -> Vec<Departure> {
+        let mut stored = Vec::new();
+        for departure in departures.iter().filter(|departure| departure.severity != Severity::Flaw) {
+            let mut happened = shipped::without_folder(departure.happened.clone());
+            for input in &self.inputs {
+                if let Some(file) = &input.file {
+                    let copy = self.store.folder().join(&input.name);
+                    for path in std::path::absolute(&copy).into_iter().chain([copy.clone()]) {
+                        happened = happened.replace(&*path.to_string_lossy(), &file.to_string_lossy());
+                    }
+                }
+            }
+            stored.push(Departure { happened, ..departure.clone() });
+        }
+        stored
+    }
+
+    /// Warns of the failed requests of `splay.load`, for each of its latencies that a plot or table shows.
+    pub fn failed_requests(&self, records: &[RunRecord]) -> Vec<String> {
+        let experiment = &self.experiment;
+        let mut shown: BTreeSet<&str> = experiment.plots.iter().flat_map(Plot::measured).collect();
+        shown.extend(experiment.tables.iter().flat_map(|table| &table.columns).map(String::as_str));
+        if shown.is_empty() {
+            shown.extend(records.iter().flat_map(|record| record.figures.keys()).map(String::as_str));
+        }
+        let prefixes: BTreeSet<&str> =
+            shown.iter().filter_map(|name| Some(name.rsplit_once("latency")?.0)).collect();
+        let mut warnings = Vec::new();
+        for prefix in prefixes {
+            let mut counts: BTreeMap<String, (usize, usize)> = BTreeMap::new();
+            for record in records.iter().filter(|record| record.succeeded() && has_workload(record)) {
+                let count = |name: &str| {
+                    record.figures.get(&format!("{prefix}{name}.count")).map_or(0, |n| *n as usize)
+                };
+                let (failures, requests) = counts.entry(varied_levels(record, records)).or_default();
+                *failures += count("failed");
+                *requests += count("failed") + count("latency");
+            }
+            let mut counts = Vec::from_iter(counts);
+            counts.retain(|(_, (failures, _))| *failures > 0);
+            counts.sort_by_key(|(_, (failures, requests))| Reverse(failures * 1_000_000 / requests));
+            let latency = format!("{prefix}latency");
+            for (levels, (failures, requests)) in counts.iter().take(MAX_NAMED_COMBINATIONS) {
+                warnings
+                    .push(format!("warning{levels}: {}", requests::failed(&latency, *failures, *requests)));
+            }
+            if counts.len() > MAX_NAMED_COMBINATIONS {
+                warnings.push(format!(
+                    "warning: `{latency}` leaves out smaller shares with {} more combinations of levels; see \
+                     `{prefix}failed.count` in runs.csv",
+                    counts.len() - MAX_NAMED_COMBINATIONS
+                ));
+            }
+        }
+        warnings
+    }
+}
+
+fn has_workload(record: &RunRecord) -> bool {
+    record.figures.keys().any(|name| name.ends_with("pending.count"))
+}
+
+/// Describes the levels in which a run differs from others, as in ` with faults = outage`.
+fn varied_levels(record: &RunRecord, records: &[RunRecord]) -> String {
+    let mut levels = Vec::new();
+    for (factor, level) in &record.levels {
+        if records.iter().any(|other| other.levels.get(factor) != Some(level)) {
+            levels.push(format!("{factor} = {level}"));
+        }
+    }
+    if levels.is_empty() { String::new() } else { format!(" with {}", levels.join(", ")) }
+}
