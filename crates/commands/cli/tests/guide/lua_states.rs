@@ -95,6 +95,10 @@ fn comparable(output: &str) -> Vec<String> {
         let line = line.replace(" --lua-states shared", "").replace(" --lua-states separate", "");
         let mut words: Vec<&str> = line.split([' ', '/']).filter(|word| !word.is_empty()).collect();
         words.retain(|word| !transcript::is_run_folder(word));
+        if let ["splay:", "warning", "in", "run", id, ..] = &mut words[..] {
+            // A run's identifier is a hash of its options, including the mode.
+            *id = "ID:";
+        }
         if is_in_table_of_seeds && words.first().is_some_and(|seed| seed.parse::<u64>().is_ok()) {
             words.remove(REAL_SECONDS_COLUMN);
         } else {
