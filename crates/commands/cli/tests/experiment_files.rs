@@ -263,3 +263,15 @@ fn a_result_file_of_an_earlier_run_is_no_input() {
     assert_eq!(column(&workspace, "seed"), ["1", "2", "3", "4", "5"]);
     assert!(run(&workspace).err.contains(" 0 of them missing"));
 }
+
+#[test]
+fn clean_keeps_a_run_whose_record_is_damaged() {
+    let workspace = workspace("1", EXPERIMENT);
+    run(&workspace);
+    let name = format!("runs/experiments/e/runs/{}/run.json", column(&workspace, "id")[0]);
+    workspace.write(&name, "{");
+    assert!(experiment(&workspace, &["clean", "e.toml"]).ended(3).err.contains(&name));
+    assert_eq!(workspace.read(&name), "{");
+    run(&workspace);
+    experiment(&workspace, &["clean", "e.toml"]).ended(0);
+}

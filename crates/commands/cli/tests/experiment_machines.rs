@@ -192,3 +192,52 @@ fn runs_of_release_0_7_0_count_until_a_new_run_says_what_their_name_stands_for()
     says(&plan("slurm:-N 1", Some("new")), "1 run is missing");
     says(&plan("slurm:-N 1", None), "don't count for slurm nodes=1 #2");
 }
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_damaged_run_is_not_replaced_by_one_from_other_machines() {
+    let workspace = measuring("1", "engine = 'testbed'\nseeds = '1'");
+    for name in ["older", "newer"] {
+        inside(&workspace, 1, &format!("SPLAY_MACHINES={name} splay experiment run e.toml")).ended(0);
+    }
+    let id = column(&workspace, "id").remove(0);
+    for name in ["samples.csv.gz", "run.json"] {
+        workspace.write(&format!("runs/experiments/e/runs/{id}/{name}"), "");
+        says(&experiment(&workspace, &["show", "e.toml"]).ended(3), &format!("{id}/{name}"));
+    }
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn show_follows_an_ssh_name_to_its_present_host() {
+    let workspace = measuring("1", "engine = 'run'\nseeds = '1'");
+    let shown = |command: &str, on: &str| {
+        let outcome = with_ssh(&workspace, &[command, "e.toml", "--on", on]).ended(0);
+        (column(&workspace, "id").remove(0), outcome)
+    };
+    let (earlier, _) = shown("run", "ssh:a");
+    let path = format!("runs/experiments/e/runs/{earlier}/run.json");
+    let mut record: serde_json::Value = serde_json::from_str(&workspace.read(&path)).unwrap();
+    record["resolved_machines"] = "ssh:retired".into();
+    workspace.write(&path, &record.to_string());
+    let (present, _) = shown("run", "ssh:a");
+    assert_ne!(present, earlier);
+
+    let (id, outcome) = shown("show", "ssh:a");
+    assert_eq!(id, present);
+    says(&outcome, "reports on them: ssh:a #1");
+    assert_eq!(shown("show", "ssh:a #1").0, earlier);
+}
+
+#[test]
+fn a_run_that_c_code_ends_has_failed_until_it_is_repeated() {
+    let markers = Workspace::new();
+    let code = "ffi.cdef 'void exit(int);' ffi.C.exit(0)";
+    let workspace = measuring(&once(&markers, code), "instances = 1\nseeds = '1-2'");
+    says(&experiment(&workspace, &["run", "e.toml"]).ended(1), "exit(0)");
+    let mut statuses = column(&workspace, "status");
+    statuses.sort();
+    assert_eq!(statuses, ["0", "1"]);
+    says(&experiment(&workspace, &["run", "e.toml"]).ended(1), "--again");
+    experiment(&workspace, &["run", "e.toml", "--again"]).ended(0);
+}

@@ -7,6 +7,7 @@ use std::sync::{Mutex, PoisonError};
 pub use splay_files::Stamp;
 use splay_files::uses;
 pub use splay_files::uses::{Inputs, Variables, fingerprint};
+use splay_reporters::results::{self, ReadError};
 
 use crate::failure::Failure;
 
@@ -20,9 +21,9 @@ pub fn request(command: &mut Command, file: &Path) {
     command.env(VARIABLE, file);
 }
 
-/// Reads the list of a child process. A process that was killed has left none.
-pub fn read(file: &Path) -> Inputs {
-    serde_json::from_slice(&std::fs::read(file).unwrap_or_default()).unwrap_or_default()
+/// Reads the list of a child process. A process that didn't reach the end of `main` has left none.
+pub fn read(file: &Path) -> Result<Inputs, ReadError> {
+    results::read(file)
 }
 
 /// Begins the list if the parent process has asked for it. Programs and their children do not see the request.
@@ -47,4 +48,18 @@ pub fn write() -> Result<(), Failure> {
     let Some(path) = DESTINATION.lock().unwrap_or_else(PoisonError::into_inner).take() else { return Ok(()) };
     let text = serde_json::to_vec(&uses::inputs()).expect("plain data always has a JSON form");
     std::fs::write(&path, text).map_err(|source| Failure::Write { path, source })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_or_damaged_list_is_an_error() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("list.json");
+        assert!(read(&path).is_err());
+        std::fs::write(&path, "{").unwrap();
+        assert!(read(&path).is_err());
+    }
 }

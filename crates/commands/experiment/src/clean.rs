@@ -59,7 +59,8 @@ pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode
             "{process} is still running this experiment; clean up when it has finished"
         )));
     }
-    let records: Vec<RunRecord> = store.ids().iter().filter_map(|id| store.record(id)).collect();
+    store.refuse_damaged_records()?;
+    let records = store.readable_records();
     let mut wanted = wanted_runs(&loaded, &records);
     for file in files(store)?.iter().filter(|file| file.is_file()) {
         // An experiment that cannot be read may still want its runs, so its error ends the command.

@@ -336,7 +336,8 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
             return Ok(if is_complete { status } else { ExitCode::from(STATUS_INSTANCE_FAILED) });
         }
         Some(Part::Fixed(..)) => {
-            let failed = own.iter().filter_map(|run| loaded.store.read(run)).filter(|run| !run.succeeded());
+            let failed =
+                own.iter().filter_map(|run| loaded.store.find_intact(run)).filter(|run| !run.succeeded());
             failed.count()
         }
         Some(Part::Any) => executed.failed,
@@ -441,6 +442,9 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
                 "{failed} runs failed and are excluded from the means; the report shows how to repeat them"
             ),
         });
+        print_status(
+            "failures stay stored; once you've fixed their cause, `splay experiment run --again` repeats them",
+        );
     }
     if let Some(text) = report.check_summary() {
         print_status(&text);

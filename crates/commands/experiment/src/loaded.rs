@@ -234,7 +234,7 @@ impl Loaded {
     /// The runs that are whole and up to date.
     pub fn finished(&self) -> impl Iterator<Item = (&PlannedRun, RunRecord)> {
         self.store.refresh();
-        self.planned.iter().filter_map(|run| Some((run, self.store.read(run)?)))
+        self.planned.iter().filter_map(|run| Some((run, self.store.find_intact(run)?)))
     }
 
     /// The records of [`Loaded::finished`].

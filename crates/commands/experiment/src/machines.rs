@@ -31,6 +31,9 @@ pub enum Choice<'a> {
 /// Stands for the machines of runs that don't record them.
 pub const UNNAMED: &str = "unnamed machines";
 
+/// Selects the first machines that had a name. Later ones are stored as `NAME #2` and so on.
+const FIRST: &str = " #1";
+
 impl Loaded {
     /// Opens an experiment, or a part of it.
     pub fn open(
@@ -53,7 +56,7 @@ impl Loaded {
             Choice::Executing { options, is_part } => {
                 let mut wanted = Machines::new();
                 for &engine in &engines {
-                    if let Some(identity) = self.executing_machines(engine, options, is_part) {
+                    if let Some(identity) = self.executing_machines(engine, options, is_part)? {
                         wanted.insert(engine, self.stored_name(engine, &identity, options.refresh));
                         self.identities.insert(engine, identity);
                     }
@@ -64,13 +67,14 @@ impl Loaded {
         };
         for &seeding in &seedings {
             self.plan(seeding, &wanted);
-            if self.planned.iter().any(|run| self.store.read(run).is_some()) {
+            if self.planned.iter().any(|run| self.store.contains(run)) {
                 return Ok(());
             }
             // Runs of earlier releases, and those of parts, don't name their machines. A finished sweep of such runs stays
-            // finished, but new runs never join them, because they could come from other machines.
+            // finished, but new runs never join them, even to replace a damaged one, because
+            // they could come from other machines.
             self.plan(seeding, &Machines::new());
-            if takes_unnamed && self.planned.iter().all(|run| self.store.read(run).is_some()) {
+            if takes_unnamed && self.planned.iter().all(|run| self.store.find_intact(run).is_some()) {
                 return Ok(());
             }
         }
@@ -78,20 +82,29 @@ impl Loaded {
         Ok(())
     }
 
-    fn executing_machines(&self, engine: Engine, options: &RunOptions, is_part: bool) -> Option<Identity> {
-        match (&options.machines.on, engine) {
+    fn executing_machines(
+        &self,
+        engine: Engine,
+        options: &RunOptions,
+        is_part: bool,
+    ) -> Result<Option<Identity>, Failure> {
+        Ok(match (&options.machines.on, engine) {
             (Some(target), Engine::Testbed) => Some(target.identity(&options.network)),
             (Some(target), _) => Some(target.identity(&NetworkArgs::default())),
             (None, Engine::Testbed) => {
                 // If the file names the controller, that is an option of the runs already.
-                let in_file = self.planned.iter().any(|run| run.sets("controller"));
-                let stored =
-                    || self.stored_machines(engine).into_iter().next().flatten().map(Identity::named);
-                if in_file { None } else { self.cli.testbed_identity().or_else(stored) }
+                if self.planned.iter().any(|run| run.sets("controller")) {
+                    None
+                } else if let Some(identity) = self.cli.testbed_identity() {
+                    Some(identity)
+                } else {
+                    self.store.refuse_damaged_records()?;
+                    self.stored_machines(engine).into_iter().next().flatten().map(Identity::named)
+                }
             }
             (None, _) if is_part => None,
             (None, _) => Some(Identity::named(splay_drivers::system::host::name())),
-        }
+        })
     }
 
     /// The name under which the store keeps the runs on these machines.
@@ -99,7 +112,7 @@ impl Loaded {
     /// A name is only a label. Once a run has recorded what it stood for, it belongs to the requests that resolve in the same way.
     /// Runs of earlier releases haven't recorded that, so they count for the request to which their release gave that name.
     fn stored_name(&self, engine: Engine, identity: &Identity, refreshes: bool) -> String {
-        let records = self.store.ids().into_iter().filter_map(|id| self.store.record(&id));
+        let records = self.store.readable_records().into_iter();
         let mut by_name: BTreeMap<String, Vec<RunRecord>> = BTreeMap::new();
         for record in
             records.filter(|record| record.command.get(1).is_some_and(|word| word == engine.command()))
@@ -166,7 +179,7 @@ impl Loaded {
     /// The machines on which an engine has executed some of the planned runs, the latest first.
     pub fn stored_machines(&self, engine: Engine) -> Vec<Option<String>> {
         let mut latest: BTreeMap<Option<String>, f64> = BTreeMap::new();
-        for record in self.store.ids().iter().filter_map(|id| self.store.record(id)) {
+        for record in self.store.readable_records() {
             if record.command.get(1).is_some_and(|command| command == engine.command()) {
                 let time = latest.entry(record.machines).or_default();
                 *time = time.max(record.finished_at);
@@ -176,7 +189,7 @@ impl Loaded {
         all.retain(|(machines, _)| {
             let own = self.planned.iter().filter(|run| run.engine == engine);
             own.flat_map(|run| [Seeding::V1, Seeding::V2].map(|seeding| run.on(machines.clone(), seeding)))
-                .any(|run| self.store.read(&run).is_some())
+                .any(|run| self.store.contains(&run))
         });
         all.sort_by(|(_, one), (_, other)| other.total_cmp(one));
         all.into_iter().map(|(machines, _)| machines).collect()
@@ -184,21 +197,44 @@ impl Loaded {
 
     /// Takes names as the notes print them, or as `run --on` takes them.
     fn named_machines(&self, engines: &[Engine], names: &[String]) -> Result<Machines, Failure> {
+        if !engines.is_empty() {
+            // The damaged record may be the only one that names the right machines.
+            self.store.refuse_damaged_records()?;
+        }
         let is_called = |machines: &Option<String>, name: &str| {
             let known = machines.as_deref().unwrap_or(UNNAMED);
-            known == name || name.parse::<Target>().is_ok_and(|target| target.describes(known))
+            known == name
+                || name.strip_suffix(FIRST) == Some(known)
+                || name.parse::<Target>().is_ok_and(|target| target.describes(known))
         };
-        // Of several matches, the best is the name itself, then what it means right now, and then the latest.
-        let targets = names.iter().filter_map(|name| name.parse::<Target>().ok());
-        let present: Vec<String> =
-            targets.map(|target| target.identity(&NetworkArgs::default()).name).collect();
+        let unnumbered = names.iter().filter(|name| !name.contains(" #"));
+        let targets = unnumbered.filter_map(|name| name.parse::<Target>().ok());
+        let present: Vec<Identity> = targets.map(|target| target.identity(&NetworkArgs::default())).collect();
+        // For each stored name whose runs record what it stood for: whether one of `names` resolves in
+        // that way today.
+        let mut fits: BTreeMap<Option<String>, bool> = BTreeMap::new();
+        for record in self.store.readable_records() {
+            if let Some(resolved) = &record.resolved_machines {
+                let is_accepted =
+                    present.iter().any(|identity| identity.accepts(resolved, record.grant.as_ref()));
+                *fits.entry(record.machines).or_insert(true) &= is_accepted;
+            }
+        }
+        // Of several matches, the best is the name itself, unless it has come to mean other machines. Next is
+        // what it means right now, and then the latest.
+        let rank = |machines: &Option<String>| {
+            let is_exact = machines.as_ref().is_some_and(|name| names.contains(name));
+            let is_present = present.iter().any(|identity| machines.as_ref() == Some(&identity.name));
+            let fit = fits.get(machines).copied();
+            [is_exact && fit != Some(false), fit == Some(true), is_exact, is_present].map(|holds| !holds)
+        };
         let (mut chosen, mut all) = (Machines::new(), BTreeSet::new());
         for &engine in engines {
             let stored = self.stored_machines(engine);
-            let named = stored.iter().filter(|machines| names.iter().any(|name| is_called(machines, name)));
-            let named = named.min_by_key(|machines| {
-                [names, &present].map(|exact| !machines.as_ref().is_some_and(|name| exact.contains(name)))
+            let named = stored.iter().filter(|machines| {
+                fits.get(*machines) == Some(&true) || names.iter().any(|name| is_called(machines, name))
             });
+            let named = named.min_by_key(|machines| rank(machines));
             chosen.extend(named.or(stored.first()).cloned().flatten().map(|machines| (engine, machines)));
             all.extend(stored);
         }
@@ -277,7 +313,7 @@ impl Loaded {
             notes.extend(describe_grants(&own));
             let stored = self.stored_machines(engine);
             let others = stored.iter().filter(|other| **other != first.machines);
-            let others: Vec<&str> = others.map(|other| other.as_deref().unwrap_or(UNNAMED)).collect();
+            let others: Vec<String> = others.map(|other| distinct_name(other.as_deref(), &stored)).collect();
             if !others.is_empty() {
                 notes.push(format!(
                     "note: runs on other machines are left out; `splay experiment show --on NAME` reports on them: {}",
@@ -286,6 +322,13 @@ impl Loaded {
             }
         }
     }
+}
+
+/// The name that selects these machines among the stored ones.
+fn distinct_name(machines: Option<&str>, stored: &[Option<String>]) -> String {
+    let name = machines.unwrap_or(UNNAMED);
+    let is_reused = stored.iter().flatten().any(|other| other.starts_with(&format!("{name} #")));
+    if is_reused { format!("{name}{FIRST}") } else { name.to_owned() }
 }
 
 /// The name of some machines, with what it stands for if that's something else.

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use libc::SIGKILL;
 use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED};
-use splay_common::opened_files::{self, fingerprint};
+use splay_common::opened_files::{Inputs, fingerprint};
 use splay_common::program_files::{folder_of, read_file};
 use splay_common::shipped;
 use splay_engines::report::loaded_program::{self, program_hash, sha256};
@@ -76,6 +76,17 @@ pub struct Finished<'a> {
     pub is_spoiled: bool,
 }
 
+/// The exit by which a run is judged. C code can end the process with status 0 in the middle of a run,
+/// which is a failure.
+pub fn judged_exit(loaded: &Loaded, folder: &Path, exit: ExitStatus) -> Result<ExitStatus, Failure> {
+    if !exit.success() || folder.join(OPENED_FILES).exists() || results_in(folder).join(SUMMARY).exists() {
+        return Ok(exit);
+    }
+    let message = "splay: the program ended the process in the middle of the run, as C's exit(0) does\n";
+    loaded.store.write(&folder.join(ERRORS), message.as_bytes())?;
+    Ok(ExitStatus::from_raw(libc::W_EXITCODE(STATUS_INSTANCE_FAILED.into(), 0)))
+}
+
 /// Stores a run. `counts` says whether the store already has a result that need not be replaced.
 pub fn store_run(
     loaded: &Loaded,
@@ -116,7 +127,9 @@ pub fn store_run(
             ((SIGNAL_STATUS + signal) as u8, Some(format!("killed by signal {signal}: {why}")))
         }
     };
-    let inputs = opened_files::read(&folder.join(OPENED_FILES));
+    // Only a failed run can lack the list. No edit of its inputs puts it out of date, so the report
+    // mentions --again.
+    let inputs = read_after_exit::<Inputs>(&folder.join(OPENED_FILES), exit)?.unwrap_or_default();
     let mut record = RunRecord {
         read_files: ReadFiles::collect(inputs.files, folder, &run.app, &loaded.store.working_folder),
         variables: inputs.variables,
@@ -167,7 +180,9 @@ pub fn store_run(
         }
     }
     // Even an outdated result is worth more than none.
-    loaded.store.keep(&record, &results, || counts() || is_spoiled && loaded.store.read(run).is_some())?;
+    loaded
+        .store
+        .keep(&record, &results, || counts() || is_spoiled && loaded.store.find_intact(run).is_some())?;
     Ok(record)
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use splay_common::failure::Failure;
+use splay_common::failure::{Failure, print_status};
 use splay_common::opened_files;
 use splay_common::pool::own_command;
 use splay_files::staleness::WorkingFolder;
@@ -162,8 +162,28 @@ impl Store {
         self.versions.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
-    pub fn record(&self, id: &str) -> Option<RunRecord> {
-        self.read_record(id).ok()
+    /// The records of all runs, without the damaged ones. See [`Store::refuse_damaged_records`].
+    pub fn readable_records(&self) -> Vec<RunRecord> {
+        self.ids().iter().filter_map(|id| self.read_record(id).ok()).collect()
+    }
+
+    /// Fails if any run has lost its record, which alone says what the run belongs to.
+    pub fn refuse_damaged_records(&self) -> Result<(), Failure> {
+        for id in self.ids() {
+            if let Err(damage) = self.check_record(&id) {
+                print_status("a stored run is incomplete; restore its run.json, or delete its folder");
+                return Err(damage.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// A folder only gets its name once it has a record.
+    fn check_record(&self, id: &str) -> Result<(), ReadError> {
+        match self.read_record(id) {
+            Err(damage) if self.run(id).is_dir() => Err(damage),
+            _ => Ok(()),
+        }
     }
 
     fn read_record(&self, id: &str) -> Result<RunRecord, ReadError> {
@@ -175,11 +195,12 @@ impl Store {
         names_in(&self.folder.join("runs"))
     }
 
-    /// The records of a run with any version of its modules and files.
+    /// The readable records of a run with any version of its modules and files.
     pub fn stored(&self, run: &PlannedRun) -> Vec<RunRecord> {
         // A record of an earlier release does not list its modules. Only its own kind of hash shows that they are the present ones.
-        let read =
-            |one: Candidate| self.record(&one.id).filter(|record| one.is_earlier || record.build.is_some());
+        let read = |one: Candidate| {
+            self.read_record(&one.id).ok().filter(|record| one.is_earlier || record.build.is_some())
+        };
         self.candidates(run).into_iter().filter_map(read).collect()
     }
 
@@ -192,8 +213,14 @@ impl Store {
         changes.collect::<Option<Vec<String>>>()?.pop()
     }
 
+    /// Whether [`Store::find`] has the run, intact or damaged. Damage must never change which runs a
+    /// report selects.
+    pub fn contains(&self, run: &PlannedRun) -> bool {
+        !matches!(self.find(run), Ok(None))
+    }
+
     /// Like [`Store::find`], but a damaged run counts as missing.
-    pub fn read(&self, run: &PlannedRun) -> Option<RunRecord> {
+    pub fn find_intact(&self, run: &PlannedRun) -> Option<RunRecord> {
         self.find(run).ok()?
     }
 
@@ -207,14 +234,14 @@ impl Store {
         let rank = |record: &RunRecord| {
             (self.build.has_made(record), record.finished_at as u64, record.version.clone())
         };
-        let Some(mut record) = records.into_iter().max_by_key(rank) else {
-            // A folder only gets its name once it has a record.
-            for candidate in self.candidates(run).iter().filter(|candidate| self.run(&candidate.id).exists())
-            {
-                self.read_record(&candidate.id)?;
+        let best = records.into_iter().max_by_key(rank);
+        if !best.as_ref().is_some_and(|record| self.build.has_made(record)) {
+            // A damaged record may have been the better one.
+            for candidate in self.candidates(run) {
+                self.check_record(&candidate.id)?;
             }
-            return Ok(None);
-        };
+        }
+        let Some(mut record) = best else { return Ok(None) };
         let folder = self.run(&record.id);
         let intact = || self.intact.lock().unwrap_or_else(PoisonError::into_inner);
         if !intact().contains(&record.id) {
@@ -242,7 +269,7 @@ impl Store {
             let attempts = self.stored(run).into_iter().filter(|record| record.is_spoiled);
             let record = attempts.max_by_key(|record| record.finished_at as u64)?;
             let (levels, engine, figures) = (run.levels.clone(), run.engine, BTreeMap::new());
-            self.read(run).is_none().then_some(RunRecord { levels, engine, figures, ..record })
+            self.find_intact(run).is_none().then_some(RunRecord { levels, engine, figures, ..record })
         };
         runs.iter().filter_map(latest).collect()
     }
@@ -281,11 +308,27 @@ mod tests {
             let aside = store.aside("r").unwrap();
             fs::write(aside.join("samples"), real_seconds.to_string()).unwrap();
             store.keep_version(&run, "hash", &[("a.lua".into(), Vec::new())]).unwrap();
-            store.keep(&record, &aside, || store.read(&run).is_some()).unwrap();
+            store.keep(&record, &aside, || store.find_intact(&run).is_some()).unwrap();
         }
-        assert_eq!(stores[1].read(&run).unwrap().real_seconds, 1.0);
+        assert_eq!(stores[1].find_intact(&run).unwrap().real_seconds, 1.0);
         assert_eq!(fs::read_to_string(stores[0].run(&id).join("samples")).unwrap(), "1");
         stores[1].remove(&id).unwrap();
-        assert_eq!(stores[0].read(&run), None);
+        assert_eq!(stores[0].find_intact(&run), None);
+    }
+
+    #[test]
+    fn a_run_of_another_build_does_not_stand_in_for_a_damaged_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, run) = (Store::new(folder.path(), "e"), PlannedRun::default());
+        for hash in ["older", "newer"] {
+            let (build, definitions) = (Some("another".to_owned()), DEFINITIONS);
+            let record = RunRecord { id: run.id(hash), build, definitions, ..RunRecord::default() };
+            store.keep_version(&run, hash, &[("a.lua".into(), Vec::new())]).unwrap();
+            store.keep(&record, &store.aside(hash).unwrap(), || false).unwrap();
+        }
+        let path = store.run(&run.id("newer")).join("run.json");
+        fs::write(&path, "").unwrap();
+        assert_eq!(store.find(&run).unwrap_err().path, path);
+        assert!(store.contains(&run));
     }
 }

@@ -27,7 +27,7 @@ pub struct Sweep<'a> {
 impl Loaded {
     /// The stored result of a run, unless the run has to be executed again. `refreshes`: only this build's results count.
     pub fn result_of(&self, run: &PlannedRun, refreshes: bool) -> Option<RunRecord> {
-        let record = self.store.read(run)?;
+        let record = self.store.find_intact(run)?;
         let is_out_of_date = has_other_mode(run, &record) || refreshes && !self.store.build.has_made(&record);
         (!is_out_of_date).then_some(record)
     }
@@ -66,7 +66,7 @@ impl Loaded {
         }
         let mut in_other_mode = missing
             .iter()
-            .filter(|run| self.store.read(run).is_some_and(|record| has_other_mode(run, &record)));
+            .filter(|run| self.store.find_intact(run).is_some_and(|record| has_other_mode(run, &record)));
         if let Some(mode) = in_other_mode.next().and_then(|run| run.mode) {
             let runs = 1 + in_other_mode.count();
             print_status(&format!(
@@ -132,8 +132,10 @@ impl<'a> Sweep<'a> {
             return Ok(Executed::default());
         }
         if options.again {
-            for record in
-                missing.iter().filter_map(|run| loaded.store.read(run)).filter(|record| !record.succeeded())
+            for record in missing
+                .iter()
+                .filter_map(|run| loaded.store.find_intact(run))
+                .filter(|record| !record.succeeded())
             {
                 loaded.store.remove(&record.id)?;
             }

@@ -141,8 +141,9 @@ pub fn add<'a>(
     splay_common::snapshot::withhold_from(&mut command);
     let output = command.arg("lua").arg(&runner).arg(file).arg(&input).output();
     let output = output.map_err(Failure::system("start a process"))?;
-    let opened = opened_files::read(&folder.join(OPENED_FILES)).files;
-    let read_files = ReadFiles::collect(opened, &folder, file, &store.working_folder);
+    let opened = opened_files::read(&folder.join(OPENED_FILES));
+    let read_files =
+        opened.map(|opened| ReadFiles::collect(opened.files, &folder, file, &store.working_folder));
     // Made anew each time.
     let _ = std::fs::remove_dir_all(&folder);
     if !output.status.success() {
@@ -154,10 +155,12 @@ pub fn add<'a>(
         .filter_map(|line| serde_json::from_str::<Computed>(line).ok())
         .map(|run| (run.id, run.values))
         .collect();
+    if let Some(record) = missing.iter().find(|record| !computed.contains_key(&record.id)) {
+        return Err(Failure::Usage(format!("{}: it returned nothing for run {}", file.display(), record.id)));
+    }
+    let read_files = read_files?;
     for record in missing {
-        let no_result =
-            || Failure::Usage(format!("{}: it returned nothing for run {}", file.display(), record.id));
-        let values = computed.get(&record.id).cloned().ok_or_else(no_result)?;
+        let values = computed[&record.id].clone();
         let kept = Kept { definition: definition_for(record), read_files: read_files.clone(), values };
         let text = serde_json::to_vec(&kept).expect("plain data always has a JSON form");
         store.write(&Kept::path(store, record), &text)?;

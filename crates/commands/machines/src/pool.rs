@@ -301,7 +301,8 @@ impl RemotePool {
 
     /// Makes a list of the mirror's files describe the user's files.
     fn use_own_stamps(&self, machine: usize, list: &Path) -> Result<(), Failure> {
-        let mut inputs = opened_files::read(list);
+        // Not every task leaves a list. Whoever needs one reads it again, and gets the error.
+        let Ok(mut inputs) = opened_files::read(list) else { return Ok(()) };
         if inputs.files.is_empty() {
             return Ok(());
         }

@@ -14,7 +14,7 @@ use super::Execution;
 use crate::blame::{Alternatives, Facts, Verdict, judge, tried_machines};
 use crate::engine::Engine;
 use crate::location::{Location, stored_files};
-use crate::record::{RESULTS, results_in};
+use crate::record::{RESULTS, judged_exit, results_in};
 use crate::scheduler::{Event, Process};
 
 impl Execution<'_> {
@@ -65,6 +65,7 @@ impl Execution<'_> {
         loss: Option<String>,
     ) -> Result<Event, Failure> {
         let in_flight = self.in_flight.get_mut(&run).expect("it was claimed");
+        let exit = judged_exit(self.runner.loaded, &in_flight.folder, exit)?;
         in_flight.exit = Some(exit);
         if self.runner.signals.is_interrupted() {
             return Ok(Event::Exited(Process::Run(run)));
