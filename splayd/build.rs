@@ -8,5 +8,7 @@ fn main() {
     println!("cargo:rerun-if-changed={}", exports.display());
     println!("cargo:rustc-link-arg-bins=-Xlinker");
     println!("cargo:rustc-link-arg-bins=--dynamic-list={}", exports.display());
-    println!("cargo:rustc-link-arg-bins=-Wl,--wrap=fopen64,--wrap=fwrite,--wrap=fflush,--wrap=fclose");
+    for name in ["fopen64", "fwrite", "fputc", "fflush", "fseeko64", "setvbuf", "ferror", "fclose"] {
+        println!("cargo:rustc-link-arg-bins=-Wl,--wrap={name}");
+    }
 }

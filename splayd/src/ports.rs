@@ -25,6 +25,33 @@ impl PortAllocator {
         self.reserve_if(count, can_bind)
     }
 
+    /// Reserves this many ranges of `count` ports, or none. Returns their first ports.
+    pub fn reserve_all(&mut self, ranges: usize, count: u16) -> Option<Vec<u16>> {
+        let mut reserved = Vec::new();
+        for _ in 0..ranges {
+            let Some(port) = self.reserve(count) else {
+                reserved.into_iter().for_each(|port| self.release(port));
+                return None;
+            };
+            reserved.push(port);
+        }
+        Some(reserved)
+    }
+
+    /// Reserves a range that was just released, unless some of it has been taken since.
+    pub fn reserve_again(&mut self, first: u16, count: u16) -> bool {
+        let is_free = self.overlap(first, first + (count - 1)).is_none();
+        if is_free {
+            self.reserved.insert(first, count);
+        }
+        is_free
+    }
+
+    /// Starts the next search at the first port, which packs the ranges most tightly.
+    pub fn rewind(&mut self) {
+        self.cursor = self.first;
+    }
+
     /// Frees the range that begins with this port.
     pub fn release(&mut self, first: u16) {
         self.reserved.remove(&first);
@@ -110,6 +137,19 @@ mod tests {
         ports.release(105);
         assert_eq!(ports.reserve_if(3, |_| true), Some(105));
         assert_eq!(ports.reserve_if(1, |_| true), None);
+    }
+
+    #[test]
+    fn a_released_range_only_comes_back_if_all_of_it_is_still_free() {
+        let mut ports = PortAllocator::new(100, 109);
+        for first in [100, 102, 104] {
+            assert_eq!(ports.reserve_if(2, |_| true), Some(first));
+            ports.release(first);
+        }
+        ports.rewind();
+        assert_eq!(ports.reserve_if(3, |_| true), Some(100));
+        assert_eq!([100, 102, 104].map(|first| ports.reserve_again(first, 2)), [false, false, true]);
+        assert_eq!(ports.unreserved(), 5);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use splay_model::ListType;
 use splay_model::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, NodeAction};
-use splay_protocol::api::{CHURN_NOT_KEPT, EXTRA_STEP_BITS, InstanceState, JobState};
+use splay_protocol::api::{CHURN_NOT_KEPT, EXTRA_STEP_BITS, InstanceState, JobState, NO_SEAT};
 use splay_protocol::session::{Action as StepAction, Agenda, AgendaStep, JobRef, StopOrder, ToSplayd};
 
 use super::wording::counted;
@@ -337,7 +337,7 @@ impl State {
         let job = self.jobs.get_mut(id).expect("looked up by the caller");
         if count > std::mem::replace(&mut job.unseated, count) {
             let mut text = format!(
-                "no seat for {}: the spares are used up (`--factor`), and no splayd has room",
+                "{NO_SEAT} {}: the spares are used up (`--factor`), and no splayd has room",
                 counted(count as u32, "instance")
             );
             if needs_vacant_positions(job) {

@@ -38,9 +38,9 @@ fn main() {
         let hook = name.trim_matches(|letter: char| !letter.is_ascii_alphabetic());
         println!("cargo:rustc-link-arg-bins=-Wl,--defsym={name}=splay_{hook}");
     }
-    println!(
-        "cargo:rustc-link-arg-bins=-Wl,--wrap=dlopen,--wrap=getenv,--wrap=fwrite,--wrap=fflush,--wrap=fclose"
-    );
+    for name in ["dlopen", "getenv", "fwrite", "fputc", "fflush", "fseeko64", "setvbuf", "ferror", "fclose"] {
+        println!("cargo:rustc-link-arg-bins=-Wl,--wrap={name}");
+    }
     println!("cargo:rerun-if-changed=build.rs");
     let root = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").expect("set by cargo")).join("../../..");
     let root = root.canonicalize().expect("the folder of the sources");

@@ -2,6 +2,9 @@
 //!
 //! A job with churn can take more seats while it runs, when it loses a machine. But the kernel confines a jobd to the ports that it
 //! started with, and can't add any. So such a job also holds *standby ports*, which take no seat from anybody until it uses them.
+//!
+//! They go to any job that finds no other ports. From then on, only the sandbox keeps their former holder from binding them. Native
+//! libraries bypass the sandbox, so a job that has any gets no standby ports.
 
 use splay_protocol::session::{Phase, Seat};
 
@@ -14,8 +17,8 @@ impl JobHost {
     /// Gives more seats to a job that is already here.
     pub(super) fn add_seats(&mut self, job: &mut LocalJob, seats: &[Seat]) -> Result<(), String> {
         if job.phase < Phase::Running {
-            self.reserve_seats(job, seats)?;
             self.release_standby_ports(job);
+            self.reserve_seats(job, seats)?;
             job.discard_jobd(Phase::Deployed);
             return Ok(());
         }
@@ -36,18 +39,28 @@ impl JobHost {
     /// Reserves all of the seats, or none.
     pub(super) fn reserve_seats(&mut self, job: &mut LocalJob, seats: &[Seat]) -> Result<(), String> {
         self.check_room(job, seats.len())?;
-        let mut reserved = Vec::new();
-        for seat in seats {
-            match self.ports.reserve(job.order.limits.ports) {
-                Some(port) => reserved.push((seat.seat, port)),
-                None => {
-                    reserved.into_iter().for_each(|(_, port)| self.ports.release(port));
-                    return Err(format!("no {} consecutive ports are free", job.order.limits.ports));
-                }
-            }
+        let per_seat = job.order.limits.ports;
+        let mut ports = self.ports.reserve_all(seats.len(), per_seat);
+        if ports.is_none() {
+            ports = self.reserve_among_standby_ports(seats.len(), per_seat);
         }
-        job.seats.extend(reserved);
+        let ports = ports.ok_or_else(|| format!("no {per_seat} consecutive ports are free"))?;
+        job.seats.extend(seats.iter().map(|seat| seat.seat).zip(ports));
         Ok(())
+    }
+
+    /// Reserves ports as if no job had standby ports. The jobs keep the ones that are left over.
+    fn reserve_among_standby_ports(&mut self, seats: usize, per_seat: u16) -> Option<Vec<u16>> {
+        for port in self.jobs.values().flat_map(|job| &job.standby_ports) {
+            self.ports.release(*port);
+        }
+        self.ports.rewind();
+        let reserved = self.ports.reserve_all(seats, per_seat);
+        for job in self.jobs.values_mut() {
+            let count = job.order.limits.ports;
+            job.standby_ports.retain(|port| self.ports.reserve_again(*port, count));
+        }
+        reserved
     }
 
     /// The job has been taken out of `self.jobs`, so its own seats count as free there.
@@ -78,10 +91,10 @@ impl JobHost {
         Ok(())
     }
 
-    /// Holds ports for as many of the job's `instances` as could ever run here. Half of the ports stay free for other jobs, and at
-    /// least enough for the free seats.
+    /// Holds ports for as many of the job's `instances` as could ever run here. Half of the ports stay free, and at least enough
+    /// for the free seats, so that other jobs rarely have to take any back.
     pub(super) fn reserve_standby_ports(&mut self, job: &mut LocalJob, instances: usize) {
-        if job.order.churn == 0 {
+        if job.order.churn == 0 || job.order.files.iter().any(|file| file.native.is_some()) {
             return;
         }
         let per_seat = usize::from(job.order.limits.ports);

@@ -326,3 +326,60 @@ fn every_engine_says_that_the_disk_refused_writes_even_if_the_program_ignores_th
     assert_eq!(statuses, ["0", "0", "0", "16", "16", "16"], "{outcome:#?}");
     assert_eq!(outcome.err.matches("refused some of the program's writes").count(), 3, "{outcome:#?}");
 }
+
+#[test]
+#[ignore = "full tier: needs other programs, or root"]
+fn a_refused_write_is_noticed_whichever_call_empties_the_buffer() {
+    if !has_namespaces() {
+        return splay_testing::skip("a small disk needs namespaces");
+    }
+    let workspace = Workspace::with(
+        "local file = assert(io.open('small/data', 'w+')) \
+         file:write('hello') file[arg[1]](file, arg[2]) file:close()",
+    );
+    let script = r#"mkdir small; mount -t tmpfs -o size=64k small small
+        head -c 100000 /dev/zero > small/filler
+        for call in 'seek set' 'read line' 'read number' 'setvbuf no'; do
+          "$0" run app.lua -n 1 -- $call; echo "status $?"
+        done"#;
+    let mut command = assert_cmd::Command::new("unshare");
+    command.args(["--map-root-user", "--mount", "sh", "-c", script]).arg(programs());
+    command.current_dir(workspace.path()).env("XDG_CONFIG_HOME", workspace.path());
+    command.timeout(Duration::from_secs(120));
+    let outcome = Outcome::of(command).ended(0);
+    assert_eq!(outcome.out.matches("status 16\n").count(), 4, "{outcome:#?}");
+    assert_eq!(outcome.err.matches("refused some of the program's writes").count(), 4, "{outcome:#?}");
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn waiting_for_a_job_whose_instances_found_no_seat_is_no_success() {
+    let workspace =
+        Workspace::with("require 'splay.base' events.run(function() print('up') events.sleep(60) end)");
+    // Each splayd has 30 seats.
+    workspace.write("forty.trace", &"0 10\n".repeat(40));
+    let script = "\
+        touch lines; splay submit app.lua --churn forty.trace --factor 1 --wait > lines & job=$!\n\
+        until [ $(grep -c up lines) -ge 40 ]; do [ $SECONDS -lt 40 ]; sleep 0.1; done\n\
+        splay node splayd-1 --revoke\n\
+        wait $job || echo status $?\n";
+    let outcome = inside(&workspace, 2, script).ended(0);
+    assert!(outcome.out.contains("status 16\n"), "{outcome:#?}");
+    assert!(outcome.err.contains("warning: the churn differed from its schedule: no seat"), "{outcome:#?}");
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_job_gets_the_standby_ports_of_a_job_with_churn() {
+    let workspace =
+        Workspace::with("require 'splay.base' events.run(function() print('up') events.sleep(60) end)");
+    workspace
+        .write("bind.lua", "require 'splay.base' assert(require 'socket'.bind('*', job.me.port)):close()");
+    workspace.write("twenty.trace", &"0 50\n".repeat(20));
+    // Of a splayd's 90 ports, the first job uses 10 and holds 10 more, and the second needs 72.
+    let script = "\
+        id=$(splay submit app.lua --churn twenty.trace --factor 1 --detach)\n\
+        until [ $(splay logs $id --kind out | wc -l) = 20 ]; do [ $SECONDS -lt 40 ]; sleep 0.1; done\n\
+        splay submit bind.lua -n 9 --ports 8 --factor 1 --splayd splayd-1 --strict --wait\n";
+    inside(&workspace, 2, script).ended(0);
+}

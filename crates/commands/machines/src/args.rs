@@ -63,7 +63,7 @@ impl Resolved {
 }
 
 /// Separates the name of some machines from that of their network.
-const IN_NETWORK: &str = " in ";
+pub(crate) const IN_NETWORK: &str = " in ";
 
 impl Target {
     fn parse(text: &str) -> Result<Target, String> {

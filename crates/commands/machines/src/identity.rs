@@ -10,6 +10,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::providers::ssh;
+
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Identity {
     /// For people: `ssh:a,b`, or `slurm cluster=lab partition=debug nodes=3`.
@@ -57,7 +59,8 @@ impl Identity {
 
     /// Whether a run that has recorded these facts counts for this request.
     pub fn accepts(&self, resolved: &str, grant: Option<&Grant>) -> bool {
-        if self.resolved.as_deref() != Some(resolved) {
+        let Some(own) = &self.resolved else { return false };
+        if own != resolved && !ssh::are_same_hosts(own, resolved) {
             return false;
         }
         match (&self.partition, grant) {

@@ -19,7 +19,8 @@ pub use accounts::{
 };
 pub use jobs::{
     CHURN_NOT_KEPT, ChurnReport, EXTRA_STEP_BITS, FileInfo, Instance, InstanceState, Job, JobCounters,
-    JobKey, JobState, JobSummary, QueuePlace, SeatHolder, Spread, TIME_LIMIT, scheduled_event, thread_deaths,
+    JobKey, JobState, JobSummary, NO_SEAT, QueuePlace, SeatHolder, Spread, TIME_LIMIT, scheduled_event,
+    thread_deaths,
 };
 pub use outcome::{JobEvent, JobEventKind, LogLine, LogsInfo, MissingResult, MissingResults, ResultFile};
 pub use refusal::{ErrorBody, ErrorCode, ErrorDetail};

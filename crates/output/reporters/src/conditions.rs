@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use splay_model::departure::{Cause, Departure, DepartureKind, Severity};
 use splay_model::host::HostRecord;
-use splay_protocol::api::{Job, JobEventKind};
+use splay_protocol::api::{CHURN_NOT_KEPT, Job, JobEventKind, NO_SEAT};
 use splay_protocol::job_reports::ReportKind;
 
 use crate::machines::{MAX_CLOCK_ERROR, MachineClock, Outage};
@@ -31,6 +31,16 @@ pub fn mixed_releases(job: &Job) -> Option<Departure> {
         job.releases.join(", ")
     );
     Some(Departure::warning(Cause::Machine, text).of_kind(DepartureKind::MixedReleases))
+}
+
+/// What a note in a job's history means for its results.
+pub fn departure_of_note(text: &str) -> Departure {
+    match text.strip_prefix(CHURN_NOT_KEPT) {
+        Some(reason) if reason.contains(NO_SEAT) => Departure::flaw(Cause::Machine, text),
+        // A program that keeps its worker busy delays churn too. A machine that stalls or is cut off reports that itself.
+        Some(_) => Departure::flaw(Cause::Unknown, text),
+        None => Departure::warning(Cause::Unknown, text),
+    }
 }
 
 struct AppliedFault {

@@ -10,10 +10,11 @@ use splay_common::failure::{
     Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_UNDECIDED, print_status,
 };
 use splay_common::interrupt;
+use splay_model::departure::Severity;
 use splay_model::quantity::counted;
 use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill};
 use splay_report::checks::{CheckState, Checks};
-use splay_reporters::conditions::mixed_releases;
+use splay_reporters::conditions::{departure_of_note, mixed_releases};
 
 use super::client::{Client, path_segment, retry};
 use super::delivery::Delivery;
@@ -55,6 +56,8 @@ struct JobWatch {
     since: Instant,
     killed: bool,
     delivery: Delivery,
+    /// The controller's notes that spoil the results.
+    flaws: Vec<String>,
 }
 
 /// Follows the job and returns the exit status of the command.
@@ -91,6 +94,7 @@ pub fn watch(client: Client, id: &str, instances: u32, options: WatchOptions) ->
         since: Instant::now(),
         killed: false,
         delivery: Delivery::default(),
+        flaws: Vec::new(),
     };
     watch.run(&received, lines)
 }
@@ -182,7 +186,12 @@ impl JobWatch {
                     "instance {position} hit the limit {limit}: {reached} of {allowed}"
                 ));
             }
-            JobEventKind::Note { text } => self.print_note(text),
+            JobEventKind::Note { text } => {
+                if departure_of_note(text).severity == Severity::Flaw {
+                    self.flaws.push(text.clone());
+                }
+                self.print_note(text);
+            }
             JobEventKind::Started { .. } | JobEventKind::InstanceEnded { .. } => {}
         }
         Ok(())
@@ -222,7 +231,8 @@ impl JobWatch {
         let mut job = retry(|| fetch_job(&self.client, &self.id))?;
         let (checks, conditions) =
             retry(|| checks::fetch(&self.client, &job, self.options.check_time))?.unzip();
-        let conditions = conditions.unwrap_or_default();
+        let mut conditions = conditions.unwrap_or_default();
+        conditions.flaws.extend(self.flaws.drain(..));
         if job.summary.is_at_time_limit() && self.options.ends_at_limit {
             job.summary.state = JobState::Ended;
         }

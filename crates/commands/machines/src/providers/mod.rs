@@ -6,7 +6,7 @@ pub mod logout;
 pub mod peers;
 pub mod slurm;
 mod slurm_shape;
-mod ssh;
+pub(crate) mod ssh;
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};

@@ -9,6 +9,7 @@ use splay_common::failure::print_status;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Host, detached, output_of};
+use crate::args::IN_NETWORK;
 use crate::identity::Identity;
 
 /// The environment variable with a command that replaces `ssh`, such as `oarsh`.
@@ -96,23 +97,53 @@ impl Settings {
     }
 
     /// Everything that decides which machine a login reaches. A gateway can choose the machine by the user's name.
+    ///
+    /// Returns `LOGIN`, or `LOGIN=LOGIN` with the host's name and then its address if a lookup has found one.
     fn destination(&self, name: &str) -> Option<String> {
-        let mut host = self.get("hostname")?.to_owned();
-        let mut route = String::new();
+        let host = self.get("hostname")?;
+        let (mut route, mut address) = (String::new(), None);
         if let Some(jump) = self.get("proxyjump") {
-            route = format!("{jump}/");
+            route = format!("{}/", jump.replace(',', "/"));
         } else if let Some(command) = self.get("proxycommand") {
             // The command can depend on the name, and can contain a secret.
             route = format!("{:08x}/", xxh3_64(format!("{name} {command}").as_bytes()) as u32);
-        } else if let Some(address) = self.addresses().and_then(Iterator::min) {
-            host = address.to_string();
+        } else {
+            address = self.addresses().and_then(Iterator::min).map(|address| address.to_string());
         }
         let user = self.get("user").map_or_else(String::new, |user| format!("{user}@"));
-        Some(match self.get("port") {
+        let login = |host: &str| match self.get("port") {
             None | Some("22") => format!("{route}{user}{host}"),
             Some(port) => format!("{route}{user}{host}:{port}"),
+        };
+        Some(match address {
+            Some(address) if address != host => format!("{}={}", login(host), login(&address)),
+            _ => login(host),
         })
     }
+}
+
+/// Addresses decide if both are known. Otherwise names do, because a lookup can fail for a while, or away from the site.
+fn is_same_destination(one: &str, other: &str) -> bool {
+    match (one.split_once('='), other.split_once('=')) {
+        (Some((_, address)), Some((_, other_address))) => address == other_address,
+        _ => one.split('=').any(|login| other.split('=').any(|other_login| login == other_login)),
+    }
+}
+
+/// Whether two values of [`Identity::resolved`] are lists of the same SSH hosts, in the same network.
+pub fn are_same_hosts(one: &str, other: &str) -> bool {
+    let split = |resolved: &str| {
+        let list = resolved.strip_prefix("ssh:")?;
+        let (hosts, network) = list.split_once(IN_NETWORK).unwrap_or((list, ""));
+        Some((Vec::from_iter(hosts.split(',').map(str::to_owned)), network.to_owned()))
+    };
+    let (Some((hosts, network)), Some((other_hosts, other_network))) = (split(one), split(other)) else {
+        return false;
+    };
+    let are_among = |some: &[String], all: &[String]| {
+        some.iter().all(|host| all.iter().any(|known| is_same_destination(host, known)))
+    };
+    network == other_network && are_among(&hosts, &other_hosts) && are_among(&other_hosts, &hosts)
 }
 
 /// The IPv4 address to which ssh connects for this name.
@@ -146,7 +177,8 @@ pub fn identify(names: &[String]) -> (Vec<String>, Identity) {
     let mut distinct = Vec::new();
     let mut first_names: BTreeMap<String, &String> = BTreeMap::new();
     for (name, destination) in names.iter().zip(destinations(names)) {
-        if let Some(first) = first_names.get(&destination) {
+        let same = first_names.iter().find(|(known, _)| is_same_destination(known, &destination));
+        if let Some((_, first)) = same {
             print_status(&format!("note: {name} is the same machine as {first}, so it's left out"));
         } else {
             first_names.insert(destination, name);
@@ -164,6 +196,29 @@ pub fn identify(names: &[String]) -> (Vec<String>, Identity) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn names_stand_in_for_addresses_that_are_unknown() {
+        let counts = |stored: &str, now: &str| {
+            Identity { resolved: Some(now.to_owned()), ..Identity::default() }.accepts(stored, None)
+        };
+        let stored = "ssh:me@a=me@192.0.2.1,me@b=me@192.0.2.2";
+        for now in ["ssh:me@a,me@b", "ssh:me@192.0.2.2,me@a", "ssh:me@b,me@c=me@192.0.2.1"] {
+            assert!(counts(stored, now) && counts(now, stored), "{now}");
+        }
+        let elsewhere = format!("{stored}{IN_NETWORK}192.0.2.0/24");
+        for now in ["ssh:me@a", "ssh:me@a,me@c", "ssh:me@a=me@192.0.2.3,me@b", "ssh:me@a,you@b", &elsewhere] {
+            assert!(!counts(stored, now) && !counts(now, stored), "{now}");
+        }
+    }
+
+    #[test]
+    fn a_destination_keeps_the_name_beside_the_address() {
+        let destination =
+            |host: &str| Settings(format!("hostname {host}\nuser me")).destination("lab").unwrap();
+        assert_eq!(destination("192.0.2.1"), "me@192.0.2.1");
+        assert!(destination("localhost").starts_with("me@localhost=me@"));
+    }
 
     #[test]
     fn a_file_has_a_host_on_each_line() {

@@ -15,6 +15,9 @@ pub const TIME_LIMIT: &str = "it reached its time limit";
 /// How the controller begins the note that events of a job's churn were far too late, or never happened.
 pub const CHURN_NOT_KEPT: &str = "the churn differed from its schedule";
 
+/// How the controller begins to say that the instances of a lost machine have nowhere to go. It can follow [`CHURN_NOT_KEPT`].
+pub const NO_SEAT: &str = "no seat for";
+
 /// The low bits of a churn step count extra steps, which restart the instances of a lost splayd.
 pub const EXTRA_STEP_BITS: u32 = 10;
 

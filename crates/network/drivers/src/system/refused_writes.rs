@@ -3,6 +3,9 @@
 //! Many programs ignore the result of a write, or tolerate the error, and their measurements then depend on the free space of
 //! whichever disk they got. Lua's files are C streams, which can also fail when the garbage collector closes them. So the linker
 //! puts [hooks](crate::hook_stream_writes) in front of the C library's functions. Injected disk faults never reach these.
+//!
+//! A stream also writes out its buffer when it seeks, changes its buffering or turns to reading. Lua calls `ferror` after every
+//! read, so one hook covers all the functions that read.
 
 use std::io;
 use std::sync::OnceLock;
@@ -58,7 +61,7 @@ pub fn take_departure(machine: Option<&str>) -> Option<Departure> {
     Some(Departure { machine: machine.map(str::to_owned), ..departure })
 }
 
-/// Defines the hooks in a program that is linked with `--wrap=fwrite,--wrap=fflush,--wrap=fclose`.
+/// Defines the hooks in a program that is linked with `--wrap=NAME` for each of them.
 #[macro_export]
 macro_rules! hook_stream_writes {
     () => {
@@ -72,6 +75,52 @@ macro_rules! hook_stream_writes {
                 fn __real_fwrite(data: *const c_void, size: usize, count: usize, stream: *mut FILE) -> usize;
                 fn __real_fflush(stream: *mut FILE) -> c_int;
                 fn __real_fclose(stream: *mut FILE) -> c_int;
+                fn __real_fputc(byte: c_int, stream: *mut FILE) -> c_int;
+                fn __real_fseeko64(stream: *mut FILE, offset: i64, whence: c_int) -> c_int;
+                fn __real_setvbuf(stream: *mut FILE, buffer: *mut c_void, mode: c_int, size: usize) -> c_int;
+                fn __real_ferror(stream: *mut FILE) -> c_int;
+            }
+
+            /// Passes on the status of a call on an open stream, which is 0 unless it has failed.
+            unsafe fn noted(status: c_int, stream: *mut FILE) -> c_int {
+                // SAFETY: the stream is open.
+                if status != 0 && unsafe { is_on_disk(stream) } {
+                    note_last_error();
+                }
+                status
+            }
+
+            // Compiled Lua code writes single characters in this way.
+            #[unsafe(no_mangle)]
+            unsafe extern "C" fn __wrap_fputc(byte: c_int, stream: *mut FILE) -> c_int {
+                // SAFETY: the arguments are those of `fputc`.
+                unsafe {
+                    let written = __real_fputc(byte, stream);
+                    if written == libc::EOF { noted(written, stream) } else { written }
+                }
+            }
+
+            #[unsafe(no_mangle)]
+            unsafe extern "C" fn __wrap_fseeko64(stream: *mut FILE, offset: i64, whence: c_int) -> c_int {
+                // SAFETY: the arguments are those of `fseeko64`.
+                unsafe { noted(__real_fseeko64(stream, offset, whence), stream) }
+            }
+
+            #[unsafe(no_mangle)]
+            unsafe extern "C" fn __wrap_setvbuf(
+                stream: *mut FILE,
+                buffer: *mut c_void,
+                mode: c_int,
+                size: usize,
+            ) -> c_int {
+                // SAFETY: the arguments are those of `setvbuf`.
+                unsafe { noted(__real_setvbuf(stream, buffer, mode, size), stream) }
+            }
+
+            #[unsafe(no_mangle)]
+            unsafe extern "C" fn __wrap_ferror(stream: *mut FILE) -> c_int {
+                // SAFETY: the argument is that of `ferror`.
+                unsafe { noted(__real_ferror(stream), stream) }
             }
 
             #[unsafe(no_mangle)]
@@ -94,13 +143,7 @@ macro_rules! hook_stream_writes {
             #[unsafe(no_mangle)]
             unsafe extern "C" fn __wrap_fflush(stream: *mut FILE) -> c_int {
                 // SAFETY: the argument is that of `fflush`.
-                unsafe {
-                    let status = __real_fflush(stream);
-                    if status != 0 && is_on_disk(stream) {
-                        note_last_error();
-                    }
-                    status
-                }
+                unsafe { noted(__real_fflush(stream), stream) }
             }
 
             #[unsafe(no_mangle)]

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use splay_model::churn::{ChurnEvent, ChurnSchedule, NodeAction};
 use splay_model::departure::{Cause, Departure, DepartureKind};
-use splay_protocol::api::{CHURN_NOT_KEPT, JobEvent, JobEventKind, JobState, TIME_LIMIT, scheduled_event};
+use splay_protocol::api::{JobEvent, JobEventKind, JobState, TIME_LIMIT, scheduled_event};
 use splay_protocol::job_reports::{JobReport, ReportKind, SentRow};
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 use splay_report::event::{Event, EventKind, StopCause};
 use splay_report::{EndReason, MessageCounts, OutputStream, ProgramSeed, ResourceUsage, Sample, SentTraffic};
+use splay_reporters::conditions::departure_of_note;
 use splay_reporters::job_checks::check_report;
 use splay_reporters::run_state::{JobOutcome, first_line};
 
@@ -79,14 +80,7 @@ impl Translator {
                     self.outcome.machines.insert(from);
                 }
             }
-            JobEventKind::Note { text } => {
-                let departure = if text.starts_with(CHURN_NOT_KEPT) {
-                    Departure::flaw(Cause::Machine, text)
-                } else {
-                    Departure::warning(Cause::Unknown, text)
-                };
-                kinds.push(departed(0, departure));
-            }
+            JobEventKind::Note { text } => kinds.push(departed(0, departure_of_note(&text))),
         }
         kinds.into_iter().map(|what| Event { at, what }).collect()
     }
@@ -235,7 +229,7 @@ fn usage_of(usage: UsageTotals) -> ResourceUsage {
 mod tests {
     use splay_import::churn::expand_schedule;
     use splay_model::seed::Seed;
-    use splay_protocol::api::EXTRA_STEP_BITS;
+    use splay_protocol::api::{CHURN_NOT_KEPT, EXTRA_STEP_BITS, NO_SEAT};
 
     use super::*;
 
@@ -255,9 +249,11 @@ mod tests {
     }
 
     #[test]
-    fn churn_that_was_not_kept_is_a_flaw() {
+    fn churn_that_was_not_kept_is_a_flaw_but_lateness_blames_no_machine() {
         for departure in [
-            Departure::flaw(Cause::Machine, CHURN_NOT_KEPT),
+            Departure::flaw(Cause::Machine, format!("{CHURN_NOT_KEPT}: {NO_SEAT} 2 instances")),
+            Departure::flaw(Cause::Unknown, format!("{CHURN_NOT_KEPT}: an event was 9 s late")),
+            Departure::flaw(Cause::Unknown, format!("{CHURN_NOT_KEPT}: 1 instance missed events")),
             Departure::warning(Cause::Unknown, "another note"),
         ] {
             let mut translator = Translator::new(0.0, 1, None);
