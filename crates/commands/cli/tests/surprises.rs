@@ -146,6 +146,89 @@ fn targets_that_the_rule_does_not_show() {
     );
 }
 
+/// Node 3 exits at once.
+const ONE_EXITS: &str = "check.always('true', function() return true end) print('up') \
+                         if job.position == 3 then events.exit() end events.sleep(1000)";
+
+#[test]
+fn a_temporary_crash_only_excuses_later_crashes_of_the_nodes_that_it_stopped() {
+    let workspace = program(ONE_EXITS);
+    let missed = ["warning unused_rule", "at 5s crash {3}", "none of its nodes was running"];
+    for (script, parts) in [
+        ("at 1s crash {1} for 10s\nat 5s crash {3}", &missed[..]),
+        ("at 1s crash {1, 3} for 10s\nat 5s crash {3}", &missed),
+        ("at 1s crash {1} for 3s\nat 3s crash {1} for 5s\nat 7s crash {1}", &[]),
+    ] {
+        sim(&workspace, &["-n=4", "--for=20s", "--faults", script]);
+        departs(&workspace, parts);
+    }
+}
+
+#[test]
+fn each_join_or_leave_is_matched_with_its_own_node() {
+    let script = "at 5s leave {1}\nat 5s leave {3}\nat 5s leave {4}\nat 6s join {4}";
+    let workspace = program(ONE_EXITS);
+    sim(&workspace, &["-n=4", "--for=20s", "--faults", script]);
+    departs(&workspace, &["warning unused_rule", "at 5s leave {3}"]);
+    sim(&workspace, &["-n=7", "--for=20s", "--faults", "at 1s partition {2} from {4, 5}"]);
+    departs(&workspace, &["note targets", "{1, 3, 6..7}, form a further side"]);
+}
+
+#[test]
+fn control_levels_and_rules_that_the_end_cuts_short() {
+    let workspace = program(IDLE);
+    for (rule, parts) in [
+        ("from 1s to 15s const churn 0%", &[][..]),
+        ("at 5s leave 0%", &[]),
+        ("at 5s join 0", &[]),
+        ("from 19s to 100s join 100", &["warning unused_rule", "ended at 20s, partway"]),
+        ("from 10s to 20s join 10", &[]),
+        ("from 1s to 40s const churn 400%", &[]),
+    ] {
+        sim(&workspace, &["--for=20s", "--churn", &format!("at 0s join 4\n{rule}")]);
+        departs(&workspace, parts);
+    }
+    for (rule, parts) in [
+        ("at 5s crash 0", &[][..]),
+        ("at 5s partition 0%", &[]),
+        ("at 5s crash {1} for 60s", &["note unused_rule", "ended at 20s, before the recovery"]),
+        ("from 1s to 60s every 6s for 3s crash {1}", &[]),
+    ] {
+        sim(&workspace, &["-n=4", "--for=20s", "--faults", rule]);
+        departs(&workspace, parts);
+    }
+}
+
+#[test]
+fn a_hunt_says_the_same_about_rules_as_a_simulation() {
+    let workspace = program(ONE_EXITS);
+    workspace.write("late.csv", "time_s,rate_Mbps\n5400,0.4\n5402,1.2\n");
+    for (option, script, text) in [
+        ("--faults", "at 5s crash {3}", "none of its nodes was running"),
+        ("--faults", "at 1s loss 50% only nosuch", "no instance sent such a message"),
+        ("--faults", "at 0s downlink trace late.csv of {2}", "rate never changed"),
+        ("--faults", "at 5s partition {1} from {2}", "form a further side"),
+        ("--churn", "at 0s join 4\nat 30s leave 1", "ended at 20s, before that took effect"),
+    ] {
+        let words = ["-n=4", "--for=20s", "--latency=1ms", option, script];
+        says(&sim(&workspace, &words), text);
+        let hunt =
+            Outcome::of(workspace.splay(&[&["hunt", "app.lua", "--seeds=2"][..], &words[..]].concat()));
+        assert_eq!(hunt.err.matches(text).count(), 1, "{hunt:#?}");
+    }
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn a_job_without_a_results_folder_reports_rules_and_seeds() {
+    let workspace = program("math.randomseed(os.time()) print(math.random()) events.sleep(1) events.exit()");
+    workspace.write("f.faults", "at 0.5s pause {2} for 0.1s\nat 30s crash {1}\n");
+    let outcome = inside(&workspace, 1, "splay submit app.lua -n 8 --max-time 60 --wait --faults f.faults");
+    says(&outcome, "`at 30s crash {1}`, but the run ended at");
+    says(&outcome, "passes the time to `math.randomseed`");
+    assert!(!outcome.err.contains("pause {2}`"), "{outcome:#?}");
+}
+
 #[test]
 fn a_sweep_of_seeds_passes_on_their_warnings() {
     let outcome = sim(&program(IDLE), &["-n=2", "--for=2s", "--seeds=1-3", "--faults", "at 9s crash {1}"]);

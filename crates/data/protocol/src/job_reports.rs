@@ -173,8 +173,8 @@ impl ReportKind {
     /// Whether the states of the job's checks depend on it, or whether its measurements count.
     pub fn concerns_checks(&self) -> bool {
         use ReportKind::{
-            Check, Clock, Declared, Fault, Host, Layer, Lost, Operation, Outage, Reached, Verdict, Violated,
-            Warning,
+            Check, Clock, Declared, Fault, Host, Layer, Lost, Operation, Outage, Reached, Seeded, Verdict,
+            Violated, Warning,
         };
         matches!(
             self,
@@ -190,6 +190,7 @@ impl ReportKind {
                 | Outage { .. }
                 | Fault { .. }
                 | Layer { .. }
+                | Seeded { .. }
                 | Warning { departure: Some(Departure { severity: Severity::Flaw, .. }), .. }
         )
     }

@@ -14,7 +14,7 @@ pub mod histories;
 pub mod history_files;
 pub mod instance_set;
 pub mod job_checks;
-mod kinds;
+pub mod kinds;
 mod logs;
 pub mod machines;
 pub mod measures;

@@ -5,11 +5,11 @@
 //! knows the rules, follows the events to learn which faults began and when each node was running, and at the
 //! end names the rules that had no effect.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
-use splay_model::churn::{ChurnEvent, ChurnSchedule, NodeAction};
+use splay_model::churn::{ChurnSchedule, NodeAction};
 use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::faults::{Fault, LinkRate, NodeSet};
 use splay_model::quantity::{counted, short_duration_text};
@@ -48,27 +48,33 @@ pub struct AskedChurn {
     /// `None`: joins and leaves both count.
     joins: Option<bool>,
     nodes: NodeSet,
+    /// The time by which a gradual join or leave has reached its number of nodes.
+    complete_at: Option<Duration>,
 }
 
 impl AskedChurn {
     /// `None`: the rule only sets a parameter or the initial nodes, or stops the nodes as the end of the run
-    /// does too.
+    /// does too. Or it asks for no nodes, like the control level of an experiment.
     pub fn of_rule(rule: &ChurnRule) -> Option<AskedChurn> {
+        if rule.when == RuleTime::At(Duration::ZERO) {
+            return None;
+        }
         let joins = match rule.action {
-            _ if rule.when == RuleTime::At(Duration::ZERO) => return None,
-            _ if rule.churn.is_some() => None,
-            ChurnAction::Join(_) => Some(true),
-            ChurnAction::Leave(..) => Some(false),
-            ChurnAction::MaxPopulation(_)
-            | ChurnAction::ReplacementRatio(_)
-            | ChurnAction::Const
-            | ChurnAction::Stop(_) => return None,
+            ChurnAction::Join(amount) if !is_zero(amount) => Some(true),
+            ChurnAction::Leave(amount, _) if !is_zero(amount) => Some(false),
+            _ => None,
         };
-        let period = match rule.when {
-            RuleTime::At(at) => (at, at),
-            RuleTime::During(from, to) => (from, to),
-        };
-        Some(AskedChurn { asked: asked_by(rule), periods: vec![period], joins, nodes: NodeSet::All })
+        let replaces = rule.churn.is_some_and(|rate| !is_zero(rate.amount));
+        if joins.is_none() && !replaces {
+            return None;
+        }
+        Some(AskedChurn {
+            asked: asked_by(rule),
+            periods: vec![(rule.when.start(), rule.when.last())],
+            joins: if replaces { None } else { joins },
+            nodes: NodeSet::All,
+            complete_at: joins.is_some().then_some(rule.when.last()),
+        })
     }
 
     /// `None`: the rule is no join or leave of named nodes, or only sets the initial nodes.
@@ -84,6 +90,7 @@ impl AskedChurn {
             periods: rule.times().map(|(at, _)| (at, at)).collect(),
             joins: Some(joins),
             nodes: NodeSet::numbers(ranges.iter().flat_map(|&(first, last)| first..=last)),
+            complete_at: None,
         })
     }
 
@@ -96,6 +103,7 @@ impl AskedChurn {
             periods: vec![(first.at, Duration::MAX)],
             joins: None,
             nodes: NodeSet::All,
+            complete_at: None,
         })
     }
 }
@@ -121,15 +129,19 @@ pub struct ScriptAudit {
     uses: Vec<RuleUse>,
     /// The end of each period in which a node was running, by its number and the period's start.
     lives: BTreeMap<(u32, Duration), Duration>,
-    /// The joins and leaves that took effect.
-    changes: Vec<ChurnEvent>,
+    /// The crashes that have an end, by node.
+    temporary_crashes: BTreeSet<(u32, OccurrenceId)>,
+    /// The joins (true) and leaves that took effect after the start. Each is listed under its node, and under
+    /// `None`.
+    changes: BTreeSet<(Option<u32>, bool, Duration)>,
 }
 
 impl ScriptAudit {
     /// The plan for a testbed must have chosen its targets.
     pub fn new(plan: FaultPlan, churn: Vec<AskedChurn>, engine: Engine, time_limit: Duration) -> ScriptAudit {
         let uses = vec![RuleUse::default(); plan.rules().len()];
-        ScriptAudit { plan, churn, engine, time_limit, uses, lives: BTreeMap::new(), changes: Vec::new() }
+        let (lives, temporary_crashes, changes) = Default::default();
+        ScriptAudit { plan, churn, engine, time_limit, uses, lives, temporary_crashes, changes }
     }
 
     pub fn apply(&mut self, event: &Event) {
@@ -137,8 +149,9 @@ impl ScriptAudit {
             EventKind::Started { instance } => self.begin_life(*instance, event.at),
             EventKind::Ended { instance, .. } => self.end_life(*instance, event.at),
             &EventKind::Churn { instance, action, due, applied, .. } => {
-                if applied && !self.churn.is_empty() {
-                    self.changes.push(ChurnEvent { at: due, action, node: instance });
+                if applied && !self.churn.is_empty() && !due.is_zero() && due < self.time_limit {
+                    let joins = action == NodeAction::Start;
+                    self.changes.extend([(Some(instance), joins, due), (None, joins, due)]);
                 }
                 // A node that joins during its crash never reports a start or an end, although the crash
                 // affects it.
@@ -178,6 +191,13 @@ impl ScriptAudit {
         }
         let index = self.plan.rule_index(id);
         self.uses[index].has_begun = true;
+        if let Fault::Crash { nodes, .. } = fault
+            && self.plan.ends(id)
+        {
+            for node in nodes.members(self.plan.population()) {
+                self.temporary_crashes.insert((node, id));
+            }
+        }
         if self.uses[index].surprise.is_none() {
             self.uses[index].surprise = surprise(self.plan.rule(id), fault, self.plan.population());
         }
@@ -190,37 +210,47 @@ impl ScriptAudit {
 
     /// Whether enough of a fault's nodes were running for it to have an effect.
     fn hits(&self, id: OccurrenceId, fault: &Fault) -> bool {
-        let (mut from, to) = self.plan.period(id);
-        let mut to = if fault.is_momentary() { from } else { to.unwrap_or(Duration::MAX) };
+        let (from, to) = self.plan.period(id);
+        let to = if fault.is_momentary() { from } else { to.unwrap_or(Duration::MAX) };
+        let is_hit = |node: u32| {
+            self.was_running(node, from, to)
+                || matches!(fault, Fault::Crash { .. }) && self.awaits_recovery(node, id)
+        };
+        let has_running = |nodes: &NodeSet| match nodes {
+            NodeSet::All => (1..=self.plan.population()).any(is_hit),
+            NodeSet::Numbers(nodes) => nodes.iter().copied().any(is_hit),
+        };
+        let Fault::Partition(sides) = fault else { return fault.targets().into_iter().all(has_running) };
+        match sides.iter().filter(|side| has_running(side)).count() {
+            0 => false,
+            1 => {
+                let unlisted = unlisted_nodes(sides, self.plan.population());
+                unlisted.into_iter().flat_map(|(first, last)| first..=last).any(is_hit)
+            }
+            _ => true,
+        }
+    }
+
+    fn was_running(&self, node: u32, mut from: Duration, mut to: Duration) -> bool {
         if self.engine != Engine::Simulator {
             from = from.saturating_sub(CLOCK_ERROR);
             to = to.saturating_add(START_DELAY);
         }
-        let is_running =
-            |node: u32| self.lives.range((node, Duration::ZERO)..=(node, to)).any(|(_, end)| *end >= from);
-        let has_running = |nodes: &NodeSet| match nodes {
-            NodeSet::All => (1..=self.plan.population()).any(is_running),
-            NodeSet::Numbers(nodes) => nodes.iter().copied().any(is_running),
-        };
-        match fault {
-            Fault::Partition(sides) => {
-                let unlisted = unlisted_nodes(sides, self.plan.population());
-                sides.iter().chain([&unlisted]).filter(|side| has_running(side)).count() >= 2
-            }
-            Fault::Crash { nodes, .. } => has_running(nodes) || self.may_prolong_crash(id),
-            _ => fault.targets().into_iter().all(has_running),
-        }
+        self.lives.range((node, Duration::ZERO)..=(node, to)).any(|(_, end)| *end >= from)
     }
 
-    /// A node stays down until the last of its crashes ends.
-    fn may_prolong_crash(&self, id: OccurrenceId) -> bool {
-        let (at, _) = self.plan.period(id);
-        let mut others = self.plan.rules().iter().enumerate();
-        others.any(|(index, rule)| {
-            index != self.plan.rule_index(id)
-                && matches!(rule.fault, Fault::Crash { .. })
-                && rule.times().any(|(from, to)| from <= at && to.is_some_and(|to| at < to))
-        })
+    /// Whether earlier crashes still keep a node down when another begins. That one can then delay the
+    /// recovery, because a node stays down until the last of its crashes ends.
+    fn awaits_recovery(&self, node: u32, crash: OccurrenceId) -> bool {
+        let mut recovery = Duration::ZERO;
+        for &(_, earlier) in self.temporary_crashes.range((node, OccurrenceId(0))..(node, crash)) {
+            if let (from, Some(to)) = self.plan.period(earlier)
+                && (from < recovery || self.was_running(node, from, to))
+            {
+                recovery = recovery.max(to);
+            }
+        }
+        self.plan.period(crash).0 < recovery
     }
 
     /// Returns the departures of a run whose last event was at `end`.
@@ -236,12 +266,16 @@ impl ScriptAudit {
                 }
             }
         }
-        self.changes.sort_unstable();
         let mut departures = Vec::new();
         for (rule, used) in self.plan.rules().iter().zip(&self.uses) {
-            match self.why_fault_is_unused(rule, used, end) {
-                Some(why) => departures.push(unused(asked_by(rule), why)),
-                None => departures.extend(used.surprise.clone()),
+            if asks_for_no_nodes(rule) {
+                continue;
+            }
+            if let Some(why) = self.why_fault_is_unused(rule, used, end) {
+                departures.push(unused(asked_by(rule), why));
+            } else if used.has_begun {
+                departures.extend(used.surprise.clone());
+                departures.extend(self.missing_recovery(rule, end));
             }
         }
         for churn in &self.churn {
@@ -283,22 +317,44 @@ impl ScriptAudit {
         ))
     }
 
-    fn why_churn_is_unused(&self, churn: &AskedChurn, end: Duration) -> Option<String> {
-        let is_asked = |change: &ChurnEvent| {
-            change.at < self.time_limit
-                && churn.nodes.contains(change.node)
-                && churn.joins.is_none_or(|joins| joins == (change.action == NodeAction::Start))
-        };
+    /// Only a rule's first crash counts: it's normal for a run to end during one of a series.
+    fn missing_recovery(&self, rule: &FaultRule, end: Duration) -> Option<Departure> {
+        let (_, recovery) = rule.times().next()?;
+        let slack = if self.engine == Engine::Simulator { Duration::ZERO } else { CLOCK_ERROR };
+        if !matches!(rule.fault, Fault::Crash { .. }) || recovery? <= end + slack {
+            return None;
+        }
+        let text = format!("the run ended at {}, before the recovery", short_duration_text(end));
+        Some(
+            Departure::note(Cause::Request, text).although(asked_by(rule)).of_kind(DepartureKind::UnusedRule),
+        )
+    }
+
+    /// Whether a node, or any node for `None`, joined or left as asked in one of the periods.
+    fn has_change(&self, churn: &AskedChurn, node: Option<u32>) -> bool {
         for &(from, to) in &churn.periods {
-            let first =
-                self.changes.partition_point(|change| change.at + ROUNDING < from || change.at.is_zero());
-            let mut within =
-                self.changes[first..].iter().take_while(|change| change.at.saturating_sub(ROUNDING) <= to);
-            if within.any(is_asked) {
-                return None;
+            let (from, to) = (from.saturating_sub(ROUNDING), to.saturating_add(ROUNDING));
+            for joins in [false, true] {
+                if churn.joins.is_none_or(|asked| asked == joins)
+                    && self.changes.range((node, joins, from)..=(node, joins, to)).next().is_some()
+                {
+                    return true;
+                }
             }
         }
-        if churn.periods.last().is_some_and(|(_, to)| *to >= end) {
+        false
+    }
+
+    fn why_churn_is_unused(&self, churn: &AskedChurn, end: Duration) -> Option<String> {
+        let has_begun = match &churn.nodes {
+            NodeSet::All => self.has_change(churn, None),
+            NodeSet::Numbers(nodes) => nodes.iter().any(|node| self.has_change(churn, Some(*node))),
+        };
+        if has_begun {
+            let is_cut_short = churn.complete_at.is_some_and(|at| at > self.time_limit);
+            is_cut_short
+                .then(|| format!("the run ended at {}, partway through that", short_duration_text(end)))
+        } else if churn.periods.last().is_some_and(|(_, to)| *to >= end) {
             Some(ended_at(end))
         } else {
             Some("it made no node join or leave".to_owned())
@@ -306,19 +362,37 @@ impl ScriptAudit {
     }
 }
 
-/// The rules that a run is too short for, if it has no events to audit. `end` is `None` if it hasn't run yet.
-pub fn unreached(rules: &[FaultRule], end: Option<Duration>, time_limit: Duration) -> Vec<Departure> {
+/// The rules that are due after the time limit of a run whose events nobody will see.
+pub fn unreached(rules: &[FaultRule], time_limit: Duration) -> Vec<Departure> {
     let mut departures = Vec::new();
     for rule in rules {
-        let start = rule.when.start();
-        if start >= time_limit {
+        if rule.when.start() >= time_limit && !asks_for_no_nodes(rule) {
             let why = format!("the time limit is {}", short_duration_text(time_limit));
             departures.push(unused(asked_by(rule), why));
-        } else if let Some(end) = end.filter(|end| start > *end) {
-            departures.push(unused(asked_by(rule), ended_at(end)));
         }
     }
     abridged(departures)
+}
+
+fn is_zero(amount: NodeAmount) -> bool {
+    let (NodeAmount::Nodes(number) | NodeAmount::Percent(number)) = amount;
+    number == 0.0
+}
+
+/// Such a rule is meant to do nothing, like the control level of an experiment.
+fn asks_for_no_nodes(rule: &FaultRule) -> bool {
+    let is_empty = |selector: &&NodeSelector| match without_condition(selector) {
+        NodeSelector::Random(amount, _) => is_zero(*amount),
+        _ => false,
+    };
+    rule.fault.targets().iter().any(is_empty)
+}
+
+fn without_condition(selector: &NodeSelector) -> &NodeSelector {
+    match selector {
+        NodeSelector::Where(inner, _) => inner,
+        _ => selector,
+    }
 }
 
 fn asked_by(rule: &impl Display) -> String {
@@ -333,8 +407,21 @@ fn unused(asked: String, why: String) -> Departure {
     Departure::warning(Cause::Request, why).although(asked).of_kind(DepartureKind::UnusedRule)
 }
 
-fn unlisted_nodes(sides: &[NodeSet], population: u32) -> NodeSet {
-    NodeSet::numbers((1..=population).filter(|node| !sides.iter().any(|side| side.contains(*node))))
+/// Returns ranges, so that the cost doesn't depend on the population. A script can have a rule for each node.
+fn unlisted_nodes(sides: &[NodeSet], population: u32) -> Vec<(u32, u32)> {
+    let mut listed: BTreeSet<u32> = BTreeSet::new();
+    for side in sides {
+        let NodeSet::Numbers(nodes) = side else { return Vec::new() };
+        listed.extend(nodes.range(..=population));
+    }
+    let (mut ranges, mut next) = (Vec::new(), 1);
+    for node in listed.into_iter().chain([population + 1]) {
+        if next < node {
+            ranges.push((next, node - 1));
+        }
+        next = node + 1;
+    }
+    ranges
 }
 
 /// Finds fewer nodes than the rule asks for, or a side of a partition that it doesn't list.
@@ -342,12 +429,8 @@ fn surprise(rule: &FaultRule, fault: &Fault, population: u32) -> Option<Departur
     let of_rule =
         |departure: Departure| Some(departure.although(asked_by(rule)).of_kind(DepartureKind::Targets));
     for (selector, chosen) in rule.fault.targets().into_iter().zip(fault.targets()) {
-        let selector = match selector {
-            NodeSelector::Where(inner, _) => inner,
-            _ => selector,
-        };
         if let (NodeSelector::Random(NodeAmount::Nodes(asked), _), NodeSet::Numbers(nodes)) =
-            (selector, chosen)
+            (without_condition(selector), chosen)
             && (1..asked.round() as usize).contains(&nodes.len())
         {
             let text = format!("it found only {} to choose from", counted(nodes.len(), "live node"));
@@ -357,10 +440,10 @@ fn surprise(rule: &FaultRule, fault: &Fault, population: u32) -> Option<Departur
     // A rule with one side obviously means it to be cut off from the rest.
     let Fault::Partition(sides) = fault else { return None };
     let unlisted = unlisted_nodes(sides, population);
-    if sides.len() < 2 || unlisted == NodeSet::numbers([]) {
+    if sides.len() < 2 || unlisted.is_empty() {
         return None;
     }
-    let nodes = shortened(&unlisted.to_string(), MAX_RULE_CHARACTERS);
+    let nodes = shortened(&NodeSelector::Numbers(unlisted).to_string(), MAX_RULE_CHARACTERS);
     let text =
         format!("the other nodes, {nodes}, form a further side; to cut only some links, use `drop between`");
     of_rule(Departure::note(Cause::Request, text))

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
-use splay_common::failure::{Failure, print_status};
+use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_common::program_files::read_program;
 use splay_common::shipped::program;
@@ -20,7 +20,7 @@ use splay_model::quantity::positive_duration;
 use splay_protocol::api::{Health, Submit, Submitted};
 use splay_runtime::program::Program;
 
-use super::run::JobRun;
+use super::run::{JobRun, audit_job};
 use crate::testbed::client::{Client, path_segment, retry};
 use crate::testbed::watch::{WatchOptions, watch};
 use crate::testbed::{ControllerArgs, fetch_job, job_files, outcome, print};
@@ -173,21 +173,23 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     let submit =
         Submit { submission: request.submission, app: files.app, files: files.files, native: request.native };
     let Some(runs) = task.runs else {
+        let wait = args.stay.wait;
         // Nothing follows this job's events, but its time limit already rules some faults out.
-        if let (Some(script), Ok(limit)) =
-            (request.scenario.faults(), Duration::try_from_secs_f64(submit.submission.max_time))
+        if !wait
+            && let Some(script) = request.scenario.faults()
+            && let Ok(limit) = Duration::try_from_secs_f64(submit.submission.max_time)
         {
-            for departure in splay_reporters::script_audit::unreached(&script.faults, None, limit) {
+            for departure in splay_reporters::script_audit::unreached(&script.faults, limit) {
                 splay_reporters::warnings::tell(&departure);
             }
         }
         let submitted: Submitted = client.send("POST", "/jobs", &submit)?;
-        return stay(
-            client,
-            &submitted,
-            &StayArgs { ends_at_limit: task.flags.ends_at_limit(), ..args.stay },
-            target.json,
-        );
+        let options = StayArgs { ends_at_limit: task.flags.ends_at_limit(), ..args.stay };
+        let status = stay(client, &submitted, &options, target.json)?;
+        if wait && status != ExitCode::from(STATUS_INTERRUPTED) {
+            audit_job(target.client()?, &submitted, &submit.submission, &request.scenario)?;
+        }
+        return Ok(status);
     };
     request.spec.engine.machines = client.url().to_owned();
     let StayArgs { kill_on_exit, quiet, no_progress, .. } = args.stay;

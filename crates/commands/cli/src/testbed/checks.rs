@@ -4,12 +4,16 @@ use std::time::Duration;
 
 use splay_common::failure::Failure;
 use splay_engines::report::layer_members::OverlapWarning;
+use splay_model::departure::Severity;
 use splay_model::groups::Groups;
 use splay_protocol::api::{ErrorCode, Job};
 use splay_protocol::job_reports::{JobReport, ReportKind};
+use splay_report::ProgramSeed;
 use splay_report::checks::Checks;
 use splay_reporters::conditions::Conditions;
 use splay_reporters::job_checks::{self, JobChecks};
+use splay_reporters::seeds::ProgramSeeds;
+use splay_reporters::warnings::tell;
 
 use super::client::{Client, path_segment};
 use super::sse;
@@ -31,8 +35,8 @@ pub fn warn_of_overlaps(client: &Client, job: &Job) {
     }
 }
 
-/// Judges a job's checks, and warns about layers that overlap. `check_time` overrides the job's own.
-/// `None`: the controller is of release 0.4.0 or earlier, and keeps no reports.
+/// Judges a job's checks, and warns about overlapping layers and seeds from the clock. `check_time` overrides
+/// the job's own. `None`: the controller is of release 0.4.0 or earlier, and keeps no reports.
 pub fn fetch(
     client: &Client,
     job: &Job,
@@ -43,13 +47,20 @@ pub fn fetch(
         opened => opened?,
     };
     let (mut checks, mut overlaps) = (JobChecks::default(), overlap_warning(job));
+    let mut seeds = ProgramSeeds::default();
     while let Ok(Some(event)) = sse::next(&mut stream) {
         match serde_json::from_str(&event.data) {
             Ok(JobReport { what: ReportKind::End, .. }) => {
+                if let Some(departure) = seeds.departure().filter(|found| found.severity > Severity::Note) {
+                    tell(&departure);
+                }
                 let check_time = check_time.unwrap_or_else(|| job_checks::check_time(&job.submission));
                 return Ok(Some((checks.conclude(job, check_time), checks.conditions)));
             }
             Ok(JobReport { what: ReportKind::Layer { layer }, .. }) => overlaps.add(&layer),
+            Ok(JobReport { position, what: ReportKind::Seeded { bits, is_from_clock }, .. }) => {
+                seeds.add(position, ProgramSeed { bits, is_from_clock });
+            }
             Ok(report) => checks.add(job, report),
             Err(_) => checks.conditions.has_lost_reports = true,
         }

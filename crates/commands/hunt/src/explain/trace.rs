@@ -157,7 +157,7 @@ impl Rerun<'_> {
         let tracing = Rc::new(RefCell::new(Tracing::default()));
         let observer = tracing.clone();
         let limit = self.spec.common.deadline();
-        let outcome = observe::<()>(config, limit, self.judgement, true, |simulation| {
+        let outcome = observe::<()>(config, limit, self.judgement, true, None, |simulation| {
             simulation.follow_steps();
             simulation.recorder().borrow_mut().set_observer(Box::new(move |observation| match observation {
                 Observation::Packet(packet) => observer.borrow_mut().add_packet(&packet),

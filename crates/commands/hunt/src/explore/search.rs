@@ -110,9 +110,10 @@ impl Exploration {
         };
         let explorer = Rc::new(RefCell::new(explorer));
         let chooser = explorer.clone();
-        let outcome = observe::<()>(self.config.clone(), self.limit, self.judgement, false, |simulation| {
-            simulation.choose(Box::new(move |moment| chooser.borrow_mut().choose(moment)));
-        });
+        let outcome =
+            observe::<()>(self.config.clone(), self.limit, self.judgement, false, None, |simulation| {
+                simulation.choose(Box::new(move |moment| chooser.borrow_mut().choose(moment)));
+            });
         let mut explorer = explorer.borrow_mut();
         match outcome {
             Ok(outcome) => {

@@ -31,6 +31,8 @@ pub struct RunRequest {
     pub latency: Option<String>,
     /// Whether the answer includes lost packets and faults.
     pub detailed: bool,
+    /// Whether the answer names the rules that had no effect.
+    pub audits: bool,
     pub targeted: Vec<TargetedFault>,
     pub ambushes: Vec<Ambush>,
     /// Decides which targeted faults are allowed.

@@ -44,7 +44,6 @@ use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED,
 use splay_common::interrupt::Interrupt;
 use splay_engines::input::scenario::{Scenario, ScenarioSource};
 use splay_engines::sim;
-use splay_model::departure::Departure;
 use splay_model::quantity::duration_text;
 use splay_model::script::Script;
 use splay_model::seed::Seed;
@@ -193,9 +192,11 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     (pool.judge_after, pool.own_faults) = (Some(judge_after), user_faults.then(|| start.script.clone()));
     pool.failures = args.failures;
     pool.with_churn = spec.common.churn.is_some().then(|| spec.clone());
-    let mut first = run_once(&start, &mut pool, &interrupt)?;
     // Only this run has no faults of the hunt's own, so its departures are the user's doing.
-    for departure in first.departures.iter().chain(&unreached_rules(&start, &first)) {
+    pool.audits = true;
+    let mut first = run_once(&start, &mut pool, &interrupt)?;
+    pool.audits = false;
+    for departure in &first.departures {
         print_status(&departure.labelled());
     }
     // The search makes this run again, and a runner tells things once.
@@ -357,14 +358,6 @@ fn plan_blackouts(
         `check.tolerates \"blackout\"`"
     ));
     Ok(None)
-}
-
-/// The rules of the user's script that are due after the end of the first run.
-fn unreached_rules(start: &TestCase, first: &RunOutcome) -> Vec<Departure> {
-    if first.found.is_some() {
-        return Vec::new();
-    }
-    splay_reporters::script_audit::unreached(&start.script.faults, Some(first.now), start.limit)
 }
 
 /// `-n` has the default 1, with which no fault of the network has any effect.

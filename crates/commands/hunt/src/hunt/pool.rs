@@ -38,6 +38,8 @@ pub struct RunnerPool {
     pub own_faults: Option<Script>,
     /// See [`RunRequest`].
     pub failures: bool,
+    /// See [`RunRequest`].
+    pub audits: bool,
     /// A run with `--churn`, whose script creates a different number of nodes with each seed.
     pub with_churn: Option<SimSpec>,
 }
@@ -66,6 +68,7 @@ impl RunnerPool {
             needs_verdict: false,
             own_faults: None,
             failures: false,
+            audits: false,
             with_churn: None,
             generator,
         }
@@ -108,6 +111,7 @@ impl RunnerPool {
             faults: case.script.to_string(),
             latency: case.latency.map(str::to_owned),
             detailed,
+            audits: self.audits,
             targeted: case.targeted.clone(),
             ambushes: case.ambushes.clone(),
             generator: self.generator.for_run(case.instances, &case.script),

@@ -17,6 +17,7 @@ use splay_engines::sim::folders::InstanceFolders;
 use splay_engines::sim::options;
 use splay_engines::sim::spec::SimSpec;
 use splay_model::script::Script;
+use splay_report::Engine;
 use splay_runtime::program::Program;
 
 use super::injection::Injector;
@@ -64,7 +65,12 @@ fn run(base: &SimSpec, program: &Arc<Program>, request: RunRequest) -> Result<Ru
     let injector =
         Rc::new(RefCell::new(Injector::new(request.generator, rules, request.targeted, &request.ambushes)));
     let hooked = injector.clone();
-    let outcome = observe(config, request.limit, judgement, request.detailed, |simulation| {
+    let audit = if request.audits {
+        scenario.audit(scenario.plan_or_empty(spec.instances, spec.seed())?, Engine::Simulator, request.limit)
+    } else {
+        None
+    };
+    let outcome = observe(config, request.limit, judgement, request.detailed, audit, |simulation| {
         simulation.strike(Box::new(move |step| hooked.borrow_mut().before(step)));
     })?;
     let mut injector = injector.borrow_mut();

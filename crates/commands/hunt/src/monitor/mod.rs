@@ -1,6 +1,7 @@
 //! Makes one simulated run and collects what a search wants to know of it: the first violation, the messages that it
 //! sent, faults and, on request, the lost messages.
 
+mod audit;
 mod coverage;
 mod outcome;
 pub(crate) mod unreachable;
@@ -17,6 +18,7 @@ use splay_model::faults::{CrashMode, Effect, Fault, NodeSet, Row, Targets};
 use splay_model::scenario::{ScenarioChange, ScenarioReport};
 use splay_report::checks::{Check, CheckKind, Gap};
 use splay_reporters::check_results::{CheckResults, VerdictState};
+use splay_reporters::script_audit::ScriptAudit;
 use splay_reporters::seeds::ProgramSeeds;
 use splay_reporters::warnings::Departures;
 use splay_runtime::host::{CheckReport, EndReason, InstanceMode, NO_FAILURE, Report};
@@ -24,6 +26,7 @@ use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation, SimulationConfig};
 
+use audit::RunAudit;
 use coverage::RunObserver;
 pub use outcome::{Activity, FaultEvents, FaultPeriod, FoundViolation, LostPacket, Outcome};
 
@@ -45,12 +48,13 @@ pub struct Judgement {
 }
 
 /// Makes a run up to virtual time `limit`. `detailed`: the outcome has the lost messages and the faults. `prepare` gets the
-/// simulation before its first step.
+/// simulation before its first step. With an `audit`, the departures include the rules that had no effect.
 pub fn observe<I: Default>(
     config: SimulationConfig,
     limit: Duration,
     judgement: Judgement,
     detailed: bool,
+    audit: Option<ScriptAudit>,
     prepare: impl FnOnce(&mut Simulation),
 ) -> Result<Outcome<I>, Failure> {
     let coverage = Rc::new(RefCell::new(RunObserver::new(detailed)));
@@ -68,6 +72,7 @@ pub fn observe<I: Default>(
         failures: judgement.failures,
         verdict_after: judgement.verdict_after,
         is_sandboxed,
+        audit: audit.map(RunAudit::new),
         ..RunMonitor::default()
     };
     monitor.check_results.needs_verdict = judgement.verdict_after.is_some_and(|after| after < limit);
@@ -100,6 +105,7 @@ struct RunMonitor {
     thresholds: Vec<String>,
     departures: Departures,
     seeds: ProgramSeeds,
+    audit: Option<RunAudit>,
     failure: Option<(u32, String)>,
     finished: u32,
     check_results: CheckResults,
@@ -167,12 +173,18 @@ impl RunMonitor {
         {
             checks.add(Check::violated(name, CheckKind::Other, message));
         }
+        let mut departures = self.departures.all().to_vec();
+        departures.extend(self.seeds.departure());
+        // A violation ends the run early, which explains the unused rules.
+        if let (Some(audit), None) = (self.audit, &self.found) {
+            departures.extend(audit.conclude(simulation.now()));
+        }
         Outcome {
             found: self.found,
             excused: self.excused,
             excuses_eventually: self.excuses_eventually,
             thresholds: self.thresholds,
-            departures: self.departures.all().iter().cloned().chain(self.seeds.departure()).collect(),
+            departures,
             failure: self.failure,
             finished: self.finished,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
@@ -208,9 +220,16 @@ impl RunMonitor {
     /// Takes the new reports into account; returns whether the run is over.
     fn take_reports(&mut self, simulation: &mut Simulation, reports: &RefCell<VecDeque<Report>>) -> bool {
         let population = simulation.instances();
-        let changes = simulation.take_scenario_reports().into_iter();
-        changes.for_each(|report| self.record_fault(report, population));
+        for change in simulation.take_scenario_reports() {
+            if let Some(audit) = &mut self.audit {
+                audit.add_change(&change);
+            }
+            self.record_fault(change, population);
+        }
         while let Some(report) = reports.borrow_mut().pop_front() {
+            if let Some(audit) = &mut self.audit {
+                audit.add_report(&report);
+            }
             self.apply(report);
         }
         self.found.is_some()
