@@ -84,18 +84,14 @@ impl Loaded {
         if shown.is_empty() {
             shown.extend(records.iter().flat_map(|record| record.figures.keys()).map(String::as_str));
         }
-        let prefixes: BTreeSet<&str> =
-            shown.iter().filter_map(|name| Some(name.rsplit_once("latency")?.0)).collect();
         let mut warnings = Vec::new();
-        for prefix in prefixes {
+        for prefix in latency_prefixes(shown) {
             let mut counts: BTreeMap<String, (usize, usize)> = BTreeMap::new();
             for record in records.iter().filter(|record| record.succeeded() && has_workload(record)) {
-                let count = |name: &str| {
-                    record.figures.get(&format!("{prefix}{name}.count")).map_or(0, |n| *n as usize)
-                };
+                let (failed, all) = count_requests(record, prefix);
                 let (failures, requests) = counts.entry(varied_levels(record, records)).or_default();
-                *failures += count("failed");
-                *requests += count("failed") + count("latency");
+                *failures += failed;
+                *requests += all;
             }
             let mut counts = Vec::from_iter(counts);
             counts.retain(|(_, (failures, _))| *failures > 0);
@@ -115,6 +111,29 @@ impl Loaded {
         }
         warnings
     }
+}
+
+/// The prefixes of the workloads whose latencies are among these names.
+fn latency_prefixes<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<&'a str> {
+    names.into_iter().filter_map(|name| Some(name.rsplit_once("latency")?.0)).collect()
+}
+
+/// A run's failed requests, and all that finished.
+fn count_requests(record: &RunRecord, prefix: &str) -> (usize, usize) {
+    let count = |name: &str| record.figures.get(&format!("{prefix}{name}.count")).map_or(0, |n| *n as usize);
+    (count("failed"), count("failed") + count("latency"))
+}
+
+/// The largest share of requests that one of a plot's latencies leaves out in any of these runs.
+pub fn failed_share(plot: &Plot, records: &[&RunRecord]) -> f64 {
+    let mut share: f64 = 0.0;
+    for prefix in latency_prefixes(plot.measured()) {
+        for record in records.iter().filter(|record| has_workload(record)) {
+            let (failed, all) = count_requests(record, prefix);
+            share = share.max(failed as f64 / all.max(1) as f64);
+        }
+    }
+    share
 }
 
 fn has_workload(record: &RunRecord) -> bool {

@@ -85,7 +85,7 @@ impl Facts {
             memory_shortage,
             cut_off: outage.map(|outage| outage.machine.clone()),
             lost_on: if is_job {
-                machines_with_lost_instances(results, &summary.per_instance)
+                machines_with_lost_instances(results, &summary.per_instance)?
             } else {
                 BTreeSet::new()
             },
@@ -114,15 +114,24 @@ fn message_in(folder: &Path, has_summary: bool) -> String {
 }
 
 /// An instance that blocks its worker ends with an error and takes its neighbours along, so their machine doesn't count.
-fn machines_with_lost_instances(results: &Path, rows: &[InstanceRow]) -> BTreeSet<String> {
-    let places =
-        csv::Reader::from_path(results.join("machines.csv")).into_iter().flat_map(csv::Reader::into_records);
-    let place = |row: csv::StringRecord| Some((row.get(0)?.parse().ok()?, row.get(1)?.to_owned()));
-    let places: BTreeMap<u32, String> = places.flatten().filter_map(place).collect();
+fn machines_with_lost_instances(results: &Path, rows: &[InstanceRow]) -> Result<BTreeSet<String>, ReadError> {
+    if !rows.iter().any(|row| row.ending == Some(EndReason::Lost)) {
+        return Ok(BTreeSet::new());
+    }
+    let path = results.join("machines.csv");
+    let table = std::fs::read(&path).map_err(|source| ReadError { path: path.clone(), source })?;
+    let mut places: BTreeMap<u32, String> = BTreeMap::new();
+    for row in csv::Reader::from_reader(&table[..]).into_records() {
+        let row = row.map_err(|error| ReadError::damaged(&path, error))?;
+        let (Some(Ok(instance)), Some(machine)) = (row.get(0).map(str::parse), row.get(1)) else {
+            return Err(ReadError::damaged(&path, "a row lacks its instance or its machine"));
+        };
+        places.insert(instance, machine.to_owned());
+    }
     let machines_with = |is_meant: fn(&EndReason) -> bool| -> BTreeSet<String> {
         let rows = rows.iter().filter(|row| row.ending.as_ref().is_some_and(is_meant));
         rows.filter_map(|row| places.get(&row.instance).cloned()).collect()
     };
     let with_errors = machines_with(|ending| matches!(ending, EndReason::Error(_)));
-    &machines_with(|ending| *ending == EndReason::Lost) - &with_errors
+    Ok(&machines_with(|ending| *ending == EndReason::Lost) - &with_errors)
 }

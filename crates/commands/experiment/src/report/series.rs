@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use splay_chart::{Chart, ChartAxis, Line, Panel, Source, Style, data_unit};
+use splay_chart::{Chart, ChartAxis, Line, Panel, Source, Style, data_unit, number};
 use splay_common::failure::Failure;
 use splay_engines::sim::release::has_earlier_links;
 
@@ -12,6 +12,7 @@ use super::{Report, references};
 use crate::audience::Audience;
 use crate::comparison::Comparison;
 use crate::decimal::product;
+use crate::departures::failed_share;
 use crate::evaluation::evaluate_again;
 use crate::metrics::{self, LIVE, Series};
 use crate::plot::{Axis, Plot, PlotKind, Size};
@@ -87,10 +88,13 @@ impl View<'_> {
     fn chart(&self) -> Result<Chart, Failure> {
         let plot = self.plot;
         let mut panels = Vec::new();
+        let mut failed: f64 = 0.0;
         for panel in self.planned_panels() {
             let mut lines = Vec::new();
             for line in self.planned_lines(panel) {
-                let points = self.points(&self.records_of(panel, &line))?;
+                let records = self.records_of(panel, &line);
+                failed = failed.max(failed_share(plot, &records));
+                let points = self.points(&records)?;
                 lines.push(Line { name: line, points, source: Source::Measured, follows: None });
             }
             panels.push(Panel { name: panel.to_owned(), lines, events: self.fault_marks(panel) });
@@ -101,13 +105,16 @@ impl View<'_> {
         let only: Vec<String> = plot.only.iter().map(|(name, level)| format!("{name} {level}")).collect();
         let [x, y] = self.axes();
         let control = self.report.experiment.running_control().map(|name| format!("control: {name}"));
-        let title = [plot.title.clone().unwrap_or_else(|| only.join(", "))]
-            .into_iter()
-            .chain(control)
-            .filter(|part| !part.is_empty());
+        let mut title = vec![plot.title.clone().unwrap_or_else(|| only.join(", "))];
+        title.extend(control);
+        // A picture ends up in a paper without the report's warnings.
+        if failed > 0.0 {
+            title.push(format!("omits failed requests (up to {}%)", number(100.0 * failed)));
+        }
+        title.retain(|part| !part.is_empty());
         let has_faults = panels.iter().any(|panel| !panel.events.is_empty());
         Ok(Chart {
-            title: title.collect::<Vec<_>>().join("; "),
+            title: title.join("; "),
             x,
             y,
             categories: self.x_axis.categories(),
