@@ -39,7 +39,7 @@ function os.date(format, time)
   return date(format, time or floor(core.time()))
 end
 
-function os.clock() return core.now() end
+function os.clock() return core.clock() end
 
 function os.getenv() return nil end
 

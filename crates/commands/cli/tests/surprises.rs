@@ -235,7 +235,18 @@ fn a_sweep_of_seeds_passes_on_their_warnings() {
     says(&outcome, "warning in 3 seeds: the script has `at 9s crash {1}`");
 }
 
-const SEEDINGS: [(&str, &[&str]); 6] = [
+const SEEDINGS: [(&str, &[&str]); 10] = [
+    ("math.randomseed(os.clock()) print(math.random())", &["warning same_random_numbers"]),
+    ("math.randomseed(os.time() % 1000) print(math.random())", &["warning same_random_numbers"]),
+    (
+        "math.randomseed(tonumber(tostring(os.time()):reverse():sub(1, 6))) print(math.random())",
+        &["warning same_random_numbers"],
+    ),
+    (
+        "local events = require 'splay.events'
+         events.run(function() os.time() events.sleep(1) math.randomseed(42) print(math.random()) end)",
+        &["note same_random_numbers"],
+    ),
     ("math.randomseed(os.time()) print(math.random())", &["warning same_random_numbers"]),
     ("math.randomseed(42) print(math.random())", &["note same_random_numbers", "4 instances"]),
     ("math.randomseed(os.time() * 1000 + job.position) print(math.random())", &[]),
@@ -291,6 +302,66 @@ fn requests_that_the_latencies_leave_out() {
         &outcome,
         &format!("leaves out the {} of {} (", count(",failed,"), count(",failed,") + count(",latency,")),
     );
+}
+
+#[test]
+fn a_restart_keeps_the_hung_requests_of_the_earlier_life() {
+    let workspace = program(CLIENTS);
+    sim(&workspace, &["--for=10.1s", "--faults", "at 8.5s restart {1}", "--", "hang"]);
+    departs(&workspace, &["warning unfinished_requests", "2 requests never finished"]);
+}
+
+#[test]
+fn hung_requests_after_a_slow_one_or_before_a_stop() {
+    let workspace = program(
+        r#"
+local start, slow, hang, stop = misc.time(), tonumber(arg[1]), tonumber(arg[2]), tonumber(arg[3])
+local clients = require("splay.load").closed { clients = 5, request = function(client, number)
+  events.sleep(misc.time() - start > hang and 1000 or client == 1 and number == 1 and slow or 0.07)
+end }
+events.sleep(stop)
+clients.stop()
+events.sleep(1000)"#,
+    );
+    let hung = ["warning unfinished_requests", "5 requests never finished"];
+    for arguments in [["9", "12", "100"], ["0.07", "8.1", "10.5"]] {
+        sim(&workspace, &[&["--for=20s", "--"][..], &arguments[..]].concat());
+        departs(&workspace, &hung);
+    }
+    // The requests that are under way at the stop finish without a sample.
+    sim(&workspace, &["--for=20s", "--", "0.07", "100", "10.01"]);
+    assert!(departures(&workspace).iter().all(|line| line.starts_with("note")));
+}
+
+#[test]
+fn an_experiment_shows_a_kind_that_only_some_nodes_handle() {
+    let workspace = program(
+        r#"
+local messages = require "splay.messages"
+function messages.on.other() end
+if job.position < 3 then function messages.on.rumour() end end
+events.sleep(1)
+messages.broadcast(messages.nodes(), "rumour")
+events.sleep(1000)"#,
+    );
+    workspace.write("e.toml", "app = 'app.lua'\ninstances = 4\nseeds = '1-2'\nfor = '3s'\n");
+    let outcome = experiment(&workspace, &["run", "e.toml"]).ended(0);
+    says(&outcome, "note in 2 runs: messages that could not be sent or had no handler: 8 rumour");
+}
+
+#[test]
+fn texts_that_an_earlier_release_stored_have_a_neutral_label() {
+    let workspace = program(IDLE);
+    workspace.write("e.toml", "app = 'app.lua'\nseeds = [1]\nfor = '1s'\n");
+    experiment(&workspace, &["run", "e.toml"]).ended(0);
+    let id = column(&workspace, "id").remove(0);
+    let file = format!("runs/experiments/e/runs/{id}/run.json");
+    let mut record: Value = serde_json::from_str(&workspace.read(&file)).unwrap();
+    record["warnings"] = serde_json::json!(["a square table"]);
+    workspace.write(&file, &record.to_string());
+    let outcome = experiment(&workspace, &["run", "e.toml"]).ended(0);
+    says(&outcome, &format!("remark in run {id}: a square table"));
+    assert_eq!(column(&workspace, "run.warnings"), ["remark: a square table"]);
 }
 
 #[test]
@@ -487,6 +558,17 @@ fn real_engines_report_rules_and_seeds_too() {
     assert_eq!(told(), simulated);
     let detached = inside(&workspace, 1, "splay submit app.lua -n 4 --max-time 3 --faults f.faults").ended(0);
     says(&detached, "`at 30s crash {1}`, but the time limit is 3s");
+}
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn picking_peers_from_the_list_of_nodes_brings_no_warning() {
+    let workspace =
+        program("print('up') while job.position == 1 do math.random(#job.nodes()) events.sleep(0.1) end");
+    let outcome = inside(&workspace, 2, &format!("{SUBMIT} -n 3 --max-time 4"));
+    let mut lines = departures(&workspace);
+    lines.retain(|line| line.contains("still polling"));
+    assert!(lines.len() == 1 && lines[0].starts_with("note"), "{lines:?}: {outcome:#?}");
 }
 
 #[test]

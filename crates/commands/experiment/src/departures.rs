@@ -16,35 +16,35 @@ use crate::row::RunRecord;
 /// Most combinations of levels that get their own warning about one measure.
 const MAX_NAMED_COMBINATIONS: usize = 5;
 
-impl RunRecord {
-    /// Its notes and warnings, also those that an earlier release stored as text.
-    fn all_departures(&self) -> Vec<Departure> {
-        let mut all = self.departures.clone();
-        for text in &self.warnings {
-            all.push(Departure::warning(Cause::Unknown, text));
-        }
-        all
-    }
+/// The label of what releases up to 0.7.0 have stored, which can be a note or a warning.
+const NEUTRAL_LABEL: &str = "remark";
 
+impl RunRecord {
     /// The cell of `run.warnings`.
     pub fn warnings_text(&self) -> String {
-        let all = self.all_departures();
-        let doubts = all.iter().filter(|departure| departure.severity == Severity::Warning);
-        doubts.map(Departure::to_string).collect::<Vec<_>>().join("; ")
+        let doubts = self.departures.iter().filter(|departure| departure.severity == Severity::Warning);
+        let mut texts: Vec<String> = doubts.map(Departure::to_string).collect();
+        texts.extend(self.warnings.iter().map(|text| format!("{NEUTRAL_LABEL}: {text}")));
+        texts.join("; ")
     }
 }
 
-/// The runs' prominent departures and their machines' troubles.
+/// The runs' prominent departures, their machines' troubles, and the texts of earlier releases.
 pub fn of_runs(records: &[RunRecord]) -> Vec<String> {
-    lines(records, |record| {
-        let mut all = record.all_departures();
+    let mut found = lines(records, |record| {
+        let mut all = record.departures.clone();
         // A run's own count includes the experiment's warm-up. `Loaded::failed_requests` has the right one.
         all.retain(|departure| is_prominent(departure) && departure.kind != DepartureKind::FailedRequests);
         for text in &record.troubles {
             all.push(Departure::warning(Cause::Machine, text));
         }
         all
-    })
+    });
+    let earlier = lines(records, |record| {
+        record.warnings.iter().map(|text| Departure::note(Cause::Unknown, text)).collect()
+    });
+    found.extend(earlier.iter().map(|line| line.replacen("note", NEUTRAL_LABEL, 1)));
+    found
 }
 
 /// The remaining notes.
@@ -84,12 +84,13 @@ impl Loaded {
         if shown.is_empty() {
             shown.extend(records.iter().flat_map(|record| record.figures.keys()).map(String::as_str));
         }
+        let varied = varied_factors(records);
         let mut warnings = Vec::new();
         for prefix in latency_prefixes(shown) {
             let mut counts: BTreeMap<String, (usize, usize)> = BTreeMap::new();
             for record in records.iter().filter(|record| record.succeeded() && has_workload(record)) {
                 let (failed, all) = count_requests(record, prefix);
-                let (failures, requests) = counts.entry(varied_levels(record, records)).or_default();
+                let (failures, requests) = counts.entry(varied_levels(record, &varied)).or_default();
                 *failures += failed;
                 *requests += all;
             }
@@ -140,11 +141,20 @@ fn has_workload(record: &RunRecord) -> bool {
     record.figures.keys().any(|name| name.ends_with("pending.count"))
 }
 
+/// The factors that don't have the same level in all runs.
+fn varied_factors(records: &[RunRecord]) -> BTreeSet<&String> {
+    let mut factors: BTreeSet<&String> = records.iter().flat_map(|record| record.levels.keys()).collect();
+    factors.retain(|factor| {
+        records.iter().any(|record| record.levels.get(*factor) != records[0].levels.get(*factor))
+    });
+    factors
+}
+
 /// Describes the levels in which a run differs from others, as in ` with faults = outage`.
-fn varied_levels(record: &RunRecord, records: &[RunRecord]) -> String {
+fn varied_levels(record: &RunRecord, varied: &BTreeSet<&String>) -> String {
     let mut levels = Vec::new();
     for (factor, level) in &record.levels {
-        if records.iter().any(|other| other.levels.get(factor) != Some(level)) {
+        if varied.contains(factor) {
             levels.push(format!("{factor} = {level}"));
         }
     }

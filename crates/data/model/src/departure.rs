@@ -66,6 +66,8 @@ pub enum DepartureKind {
     /// Requests that a measure of latencies leaves out.
     FailedRequests,
     UnfinishedRequests,
+    /// Messages couldn't be sent, or had no handler.
+    DroppedMessages,
     /// Samples, reports or files didn't arrive.
     MissingResults,
     /// A job's splayds had different releases.

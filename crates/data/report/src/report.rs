@@ -230,7 +230,7 @@ pub struct Sample {
 pub struct ProgramSeed {
     /// The bits of the number.
     pub bits: u64,
-    /// It was close to the time since 1970, in seconds or a smaller unit.
+    /// The program had just read a clock, or the number was close to the time since 1970.
     pub is_from_clock: bool,
 }
 

@@ -39,7 +39,7 @@ impl MessageKinds {
         let mut lines = Vec::new();
         if !dropped.is_empty() {
             let text = format!("messages that could not be sent or had no handler: {}", dropped.join(", "));
-            lines.push(Departure::note(Cause::Program, text));
+            lines.push(Departure::note(Cause::Program, text).of_kind(DepartureKind::DroppedMessages));
         }
         let is_sent = |name: &str| self.counts.keys().any(|kind| message_kind::selects(name, kind));
         let has_fault = |kind: &str| self.of_faults.iter().any(|name| message_kind::selects(name, kind));

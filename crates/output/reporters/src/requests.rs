@@ -3,9 +3,11 @@
 //! A request that fails has a sample of `failed` instead, and one that never finishes has no sample at all,
 //! so an outage can leave the latencies looking perfect. The unfinished ones follow from the samples: every
 //! second, each instance records how many requests are `pending`, and each request that finishes later tells
-//! when it began. Whatever remains never finished.
+//! when it began. Whatever remains never finished. A workload that has been stopped records nothing more, so
+//! the counts are lower bounds.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use splay_chart::number;
 use splay_model::departure::{Cause, Departure, DepartureKind};
@@ -21,17 +23,21 @@ pub const SIMULATED_SLACK: i64 = 2;
 /// On real sockets, some time passes between reading the clock and recording the sample.
 pub const REAL_SLACK: i64 = 1_000;
 
-/// The workloads by the prefix of their measures.
+/// The workloads by the prefix of their measures. An instance has one client for each of its lives.
 #[derive(Debug, Default)]
-pub struct Requests(BTreeMap<String, BTreeMap<InstanceNumber, Client>>);
+pub struct Requests(BTreeMap<String, BTreeMap<InstanceNumber, Vec<Client>>>);
 
-/// The part of a workload in one instance. Times are in microseconds.
+/// The part of a workload in one life of an instance. Times are in microseconds.
 #[derive(Debug, Default)]
 struct Client {
     /// The time and the value of each sample of `pending`.
     pending: Vec<(i64, usize)>,
     /// The start and the end of each request that has finished.
     finished: Vec<(i64, i64)>,
+    /// When the workload was stopped, unless another one has begun since.
+    stopped: Option<i64>,
+    /// The end of the life.
+    ended: Option<i64>,
 }
 
 impl Client {
@@ -41,11 +47,16 @@ impl Client {
         pending.saturating_sub(finished.count())
     }
 
-    /// The unfinished requests that had waited for `patience` when the instance recorded its last sample. It
-    /// takes two samples that agree, because a busy machine can delay one by more than the slack.
+    /// The unfinished requests that had waited for `patience` when the workload or the life ended. It takes
+    /// two samples that agree, because a busy machine can delay one by more than the slack. In a simulation,
+    /// one is enough for a stopped workload, which has no later ones to offer.
     fn overdue(&self, patience: i64, slack: i64) -> usize {
-        let Some(&(last, _)) = self.pending.last() else { return 0 };
-        let early = self.pending.partition_point(|(at, _)| at + patience <= last + slack);
+        let Some(&last) = self.pending.last() else { return 0 };
+        let end = self.stopped.or(self.ended).unwrap_or(last.0).max(last.0);
+        let early = self.pending.partition_point(|(at, _)| at + patience <= end + slack);
+        if early > 0 && self.stopped.is_some() && slack == SIMULATED_SLACK {
+            return self.unfinished(self.pending[early - 1], slack).min(self.unfinished(last, slack));
+        }
         match self.pending[..early] {
             [.., before, after] => match [before, after].map(|sample| self.unfinished(sample, slack)) {
                 [0, _] | [_, 0] => 0,
@@ -56,18 +67,49 @@ impl Client {
     }
 }
 
+/// Counts the requests that hang. These are the ones that have waited longer than any that finished, or
+/// longer than 99% of them if they outnumber the finished ones that were as slow. So neither a single slow
+/// request hides an outage, nor does a long tail look like one.
+fn count_hung(clients: &[&Client], slack: i64) -> usize {
+    let finished = clients.iter().flat_map(|client| &client.finished);
+    let mut durations: Vec<i64> = finished.map(|(start, end)| end - start).collect();
+    durations.sort_unstable();
+    for percent in [99, 100] {
+        let rank = durations.len().saturating_sub(1) * percent / 100;
+        let patience = durations.get(rank).map_or(MICROSECONDS, |duration| MICROSECONDS.max(*duration));
+        let slower = durations.len() - durations.partition_point(|duration| *duration <= patience);
+        let overdue: usize = clients.iter().map(|client| client.overdue(patience, slack)).sum();
+        if overdue > slower {
+            return overdue;
+        }
+    }
+    0
+}
+
 impl Requests {
+    /// Ends the present life of an instance.
+    pub fn end(&mut self, instance: InstanceNumber, at: Duration) {
+        for instances in self.0.values_mut() {
+            if let Some(client) = instances.get_mut(&instance).and_then(|lives| lives.last_mut()) {
+                client.ended.get_or_insert(at.as_micros() as i64);
+            }
+        }
+    }
+
     pub fn add(&mut self, samples: &[Sample]) {
         for Sample { instance, at, name, value, .. } in samples {
             let (prefix, measure) = name.split_at(name.rfind('.').map_or(0, |dot| dot + 1));
-            if measure == ACTIVE {
-                self.0.entry(prefix.to_owned()).or_default().entry(*instance).or_default();
+            if measure == ACTIVE && *value > 0.0 {
+                let lives = self.0.entry(prefix.to_owned()).or_default().entry(*instance).or_default();
+                if lives.last().is_none_or(|client| client.ended.is_some()) {
+                    lives.push(Client::default());
+                }
             }
-            let Some(client) = self.0.get_mut(prefix).and_then(|clients| clients.get_mut(instance)) else {
-                continue;
-            };
+            let lives = self.0.get_mut(prefix).and_then(|instances| instances.get_mut(instance));
+            let Some(client) = lives.and_then(|lives| lives.last_mut()) else { continue };
             let at = at.as_micros() as i64;
             match measure {
+                ACTIVE => client.stopped = (*value == 0.0).then_some(at),
                 "pending" => client.pending.push((at, *value as usize)),
                 "latency" | "failed" | WARMING_UP => {
                     client.finished.push((at - (value * MICROSECONDS as f64) as i64, at));
@@ -79,22 +121,20 @@ impl Requests {
 
     pub fn departures(&self, measures: &Measures, slack: i64) -> Vec<Departure> {
         let mut departures = Vec::new();
-        for (prefix, clients) in &self.0 {
+        for (prefix, instances) in &self.0 {
             let latency = format!("{prefix}latency");
             let failures = measures.count(&format!("{prefix}failed"));
             if failures > 0 {
                 departures.push(failed(&latency, failures, failures + measures.count(&latency)));
             }
-            let finished = clients.values().flat_map(|client| &client.finished);
-            let patience = finished.map(|(start, end)| end - start).fold(MICROSECONDS, i64::max);
-            let (mut overdue, mut in_flight) = (0, 0);
-            for client in clients.values() {
-                overdue += client.overdue(patience, slack);
+            let overdue = count_hung(&Vec::from_iter(instances.values().flatten()), slack);
+            let mut in_flight = 0;
+            for client in instances.values().filter_map(|lives| lives.last()) {
                 in_flight += client.pending.last().map_or(0, |last| client.unfinished(*last, slack));
             }
             let departure = if overdue > 0 {
                 let text = format!(
-                    "{} never finished, after waiting longer than any that did",
+                    "at least {} never finished, after waiting longer than nearly all that did",
                     counted(overdue, "request")
                 );
                 Departure::warning(Cause::Program, text)

@@ -169,6 +169,7 @@ impl RunState {
                     EndReason::Lost => event.at < self.stopped_at,
                     _ => false,
                 };
+                self.requests.end(*instance, event.at);
                 self.check_results.coverage.end(event.at, *instance, ending, usage, is_early);
                 if is_early {
                     self.population.stop(*instance, event.at.as_secs_f64());

@@ -34,7 +34,7 @@ impl ProgramSeeds {
         let departure = if shared.iter().any(|seed| seed.is_from_clock) {
             let advice = "remove the call, because each instance already has its own random seed";
             Departure::warning(Cause::Program, format!("{happened}; {advice}"))
-                .although("the program passes the time to `math.randomseed`")
+                .although("the program calls `math.randomseed` after reading the clock")
         } else {
             Departure::note(Cause::Program, format!("with equal seeds, {happened}"))
                 .although("the program calls `math.randomseed`")

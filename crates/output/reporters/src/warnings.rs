@@ -94,7 +94,10 @@ pub fn of_command() -> Departures {
 /// that a run ended with requests in flight, which is true of nearly all runs.
 pub fn is_prominent(departure: &Departure) -> bool {
     departure.severity > Severity::Note
-        || matches!(departure.kind, DepartureKind::Targets | DepartureKind::SameRandomNumbers)
+        || matches!(
+            departure.kind,
+            DepartureKind::Targets | DepartureKind::SameRandomNumbers | DepartureKind::DroppedMessages
+        )
 }
 
 /// Describes the departures of many runs, each of which has a name. Runs that depart from the same request
@@ -103,7 +106,11 @@ pub fn of_runs(runs: impl Iterator<Item = (String, Vec<Departure>)>, noun: &str)
     let mut groups: BTreeMap<(Severity, DepartureKind, String), Vec<(String, Departure)>> = BTreeMap::new();
     for (name, departures) in runs {
         for departure in departures {
-            let subject = departure.asked.as_ref().unwrap_or(&departure.happened).clone();
+            let subject = match departure.kind {
+                // The text has counts, which differ from run to run.
+                DepartureKind::DroppedMessages => String::new(),
+                _ => departure.asked.as_ref().unwrap_or(&departure.happened).clone(),
+            };
             let group = groups.entry((departure.severity, departure.kind, subject)).or_default();
             if group.last().is_none_or(|(last, _)| *last != name) {
                 group.push((name.clone(), departure));

@@ -225,6 +225,7 @@ native! {
 
     /// `gettime() -> seconds since 1970`
     fn gettime(cx, stack) {
+        super::misc::note_clock_reading(cx);
         let wall = cx.wall();
         stack.push_number(wall.as_secs_f64());
         Ok(Return::Values(1))

@@ -153,7 +153,7 @@ impl ListView {
     fn list(self, cx: &Ctx, stack: Stack, is_needed_whole: bool) -> Rc<LuaList> {
         let (job, lists) = (cx.job.as_ref().expect("only a job has lists"), cx.extension::<Lists>());
         if self == ListView::Present {
-            note_poll(cx);
+            note_poll(cx, stack);
         }
         let (changed, last) = match self {
             ListView::Live => match reported_lists(cx) {

@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 
 use crate::host::{ProgramSeed, Report};
 use crate::native;
+use crate::natives::misc::has_just_read_clock;
 use crate::vm::raw::layout::RandomState;
 use crate::vm::{Ctx, NativeError, NativeFunction, REGISTRY, Return, Stack};
 
@@ -127,13 +128,13 @@ pub(in crate::natives) fn seed(cx: &Ctx, stack: Stack, seed: f64) {
 #[derive(Default)]
 struct LastSeed(Cell<Option<(ProgramSeed, RandomState)>>);
 
-fn state_of_instance(cx: &Ctx, stack: Stack) -> RandomState {
+pub(in crate::natives) fn state_of_instance(cx: &Ctx, stack: Stack) -> RandomState {
     // SAFETY: the registry or the instance keeps the generator, and nothing else uses it now.
     unsafe { *generator_of_instance(cx, stack) }
 }
 
 /// Whether a number is within a day of the time since 1970, in seconds or any decimal fraction down to
-/// nanoseconds.
+/// nanoseconds. On real sockets, `os.time` can be LuaJIT's own, whose calls the runtime doesn't see.
 fn is_time(cx: &Ctx, number: f64) -> bool {
     let now = cx.driver().wall().as_secs_f64();
     (0..=9).any(|digits| (number / 10_f64.powi(digits) - now).abs() < 86_400.0)
@@ -173,7 +174,8 @@ native! {
         if stack.top() > 0 {
             let argument = stack.check_number(1)?;
             seed(cx, stack, cx.job.as_ref().map_or(argument, |job| job.lists.seed().of_program(argument)));
-            let last = ProgramSeed { bits: argument.to_bits(), is_from_clock: is_time(cx, argument) };
+            let is_from_clock = has_just_read_clock(cx) || is_time(cx, argument);
+            let last = ProgramSeed { bits: argument.to_bits(), is_from_clock };
             cx.extension::<LastSeed>().0.set(Some((last, state_of_instance(cx, stack))));
         }
         Ok(Return::Values(0))

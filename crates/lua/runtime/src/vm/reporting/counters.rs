@@ -92,6 +92,8 @@ pub struct WorkerTotals {
     pub clock_offset_us: Cell<i64>,
     /// The start of the job, for instances that were loaded before it was known.
     pub(crate) job_start_us: Cell<u64>,
+    /// The instance whose program read a clock last, and when that turn began.
+    pub(crate) clock_reader: Cell<Option<(crate::host::InstanceNumber, Duration)>>,
 }
 
 impl WorkerTotals {
