@@ -235,7 +235,9 @@ async fn a_job_gets_no_port_of_the_range_but_its_own() {
     let order = JobOrder { limits: Limits::default(), ..order("bob", 1, PROGRAM, &["32768", "50000"]) };
     machine.run(&order, PROGRAM).await;
     machine.controller.done(&mut machine.session, "bob").await;
-    let found = machine.lines("", 7).await;
+    let mut found = machine.lines("", 8).await;
+    let report = found.iter().position(|line| line.starts_with("[splayd] ports: 1 allowed"));
+    found.remove(report.expect("the log names the limit"));
     let bound = ["tcp", "udp", "port 0", "sendto", "setpeername"].map(|way| format!("{way} takes 0"));
     assert_eq!((found[0].as_str(), &found[1..6]), ("urpc: restricted", &bound[..]));
     let kernel = machine.session.hello().info.kernel.split('.').map(|number| number.parse().unwrap_or(0));

@@ -244,14 +244,14 @@ fn runs_of_the_first_release_verify_in_a_new_archive() {
 }
 
 #[test]
-fn raw_samples_stay_exact() {
+fn raw_samples_keep_their_numbers_and_guard_their_keys() {
     let workspace = workspace("-0.1, '=2+2'", "app = 'app.lua'\ninstances = 1");
     run(&workspace);
     let table = Command::new("gzip")
         .arg("-dc")
         .arg(workspace.path().join("runs/experiments/e/samples.csv.gz"))
         .output();
-    assert!(table.unwrap().stdout.ends_with(b",1,size,-0.1,=2+2\n"));
+    assert!(table.unwrap().stdout.ends_with(b",1,size,-0.1,'=2+2\n"));
 }
 
 #[test]

@@ -60,6 +60,8 @@ fn timings_from_different_processors_bring_a_warning() {
     assert!(!experiment(&workspace, &["run", "e.toml"]).ended(0).err.contains("processors"));
     let hosts = format!("runs/experiments/e/runs/{}/hosts.json", column(&workspace, "id")[0]);
     workspace.write(&hosts, &workspace.read(&hosts).replace("\"cpu\": \"", "\"cpu\": \"Older "));
+    // With its checksums, the edited run would count as damaged.
+    std::fs::remove_file(workspace.path().join(hosts).with_file_name("crc32.json")).unwrap();
     says(&experiment(&workspace, &["show", "e.toml"]).ended(0), "mix timings from different processors");
     assert!(workspace.read("runs/experiments/e/report.html").contains("1 run on Older "));
 }

@@ -65,10 +65,11 @@ fn the_stored_program_has_a_module_of_the_working_folder() {
 
 #[test]
 fn all_instances_load_the_first_version_of_a_module() {
-    let workspace = Workspace::with("print(require 'value') os.execute('echo return 2 > ' .. arg[1])");
+    // The script stands for the user's editor. A command that names the module would count as the program's own work.
+    let workspace = Workspace::with("print(require 'value') os.execute 'sh edit.sh'");
     workspace.write("value.lua", "return 1");
-    let path = workspace.path().join("value.lua").display().to_string();
-    let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "2", "--", &path])).ended(0);
+    workspace.write("edit.sh", "echo return 2 > value.lua");
+    let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "2"])).ended(0);
     assert_eq!(outcome.lines(), ["1", "1"]);
     assert!(outcome.err.contains("value.lua changed while this command ran"), "{outcome:#?}");
 }

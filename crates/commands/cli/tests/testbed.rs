@@ -451,7 +451,7 @@ fn a_testbed_is_shared() {
     workspace.write("idle.lua", "require 'splay.base' events.run(function() events.sleep(60) end)");
     let script = "\
         node=$(splay nodes --json | sed -n 's/.*\"name\": \"\\(.*\\)\".*/\\1/p' | head -n 1)\n\
-        splay node $node --drain | grep -q 'online, drained'\n\
+        splay node $node --drain | grep -q 'online since .*, drained'\n\
         splay users limit admin --seats 5\n\
         first=$(splay submit idle.lua -n 4 --detach)\n\
         until splay job $first | grep -q '^state  *running'; do sleep 0.2; done\n\
