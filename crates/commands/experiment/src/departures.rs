@@ -4,12 +4,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use splay_common::shipped;
 use splay_model::departure::{Cause, Departure, DepartureKind, Severity};
 use splay_reporters::requests;
 use splay_reporters::warnings::{self, is_prominent};
 
-use crate::loaded::Loaded;
+use crate::file::Experiment;
 use crate::plot::Plot;
 use crate::row::RunRecord;
 
@@ -33,7 +32,7 @@ impl RunRecord {
 pub fn of_runs(records: &[RunRecord]) -> Vec<String> {
     let mut found = lines(records, |record| {
         let mut all = record.departures.clone();
-        // A run's own count includes the experiment's warm-up. `Loaded::failed_requests` has the right one.
+        // A run's own count includes the experiment's warm-up. `failed_requests` has the right one.
         all.retain(|departure| is_prominent(departure) && departure.kind != DepartureKind::FailedRequests);
         for text in &record.troubles {
             all.push(Departure::warning(Cause::Machine, text));
@@ -56,62 +55,39 @@ fn lines(records: &[RunRecord], chosen: impl Fn(&RunRecord) -> Vec<Departure>) -
     warnings::of_runs(records.iter().map(|record| (record.id.clone(), chosen(record))), "run")
 }
 
-impl Loaded {
-    /// Prepares a run's notes and warnings for its record. They name the user's files instead of the copies
-    /// that the run read.
-    pub fn stored_departures(&self, departures: &[Departure]) -> Vec<Departure> {
-        let mut stored = Vec::new();
-        for departure in departures.iter().filter(|departure| departure.severity != Severity::Flaw) {
-            let mut happened = shipped::without_folder(departure.happened.clone());
-            for input in &self.inputs {
-                if let Some(file) = &input.file {
-                    let copy = self.store.folder().join(&input.name);
-                    for path in std::path::absolute(&copy).into_iter().chain([copy.clone()]) {
-                        happened = happened.replace(&*path.to_string_lossy(), &file.to_string_lossy());
-                    }
-                }
-            }
-            stored.push(Departure { happened, ..departure.clone() });
-        }
-        stored
+/// Warns of the failed requests of `splay.load`, for each of its latencies that a plot or table shows.
+pub fn failed_requests(experiment: &Experiment, records: &[RunRecord]) -> Vec<String> {
+    let mut shown: BTreeSet<&str> = experiment.plots.iter().flat_map(Plot::measured).collect();
+    shown.extend(experiment.tables.iter().flat_map(|table| &table.columns).map(String::as_str));
+    if shown.is_empty() {
+        shown.extend(records.iter().flat_map(|record| record.figures.keys()).map(String::as_str));
     }
-
-    /// Warns of the failed requests of `splay.load`, for each of its latencies that a plot or table shows.
-    pub fn failed_requests(&self, records: &[RunRecord]) -> Vec<String> {
-        let experiment = &self.experiment;
-        let mut shown: BTreeSet<&str> = experiment.plots.iter().flat_map(Plot::measured).collect();
-        shown.extend(experiment.tables.iter().flat_map(|table| &table.columns).map(String::as_str));
-        if shown.is_empty() {
-            shown.extend(records.iter().flat_map(|record| record.figures.keys()).map(String::as_str));
+    let varied = varied_factors(records);
+    let mut warnings = Vec::new();
+    for prefix in latency_prefixes(shown) {
+        let mut counts: BTreeMap<String, (usize, usize)> = BTreeMap::new();
+        for record in records.iter().filter(|record| record.succeeded() && has_workload(record)) {
+            let (failed, all) = count_requests(record, prefix);
+            let (failures, requests) = counts.entry(varied_levels(record, &varied)).or_default();
+            *failures += failed;
+            *requests += all;
         }
-        let varied = varied_factors(records);
-        let mut warnings = Vec::new();
-        for prefix in latency_prefixes(shown) {
-            let mut counts: BTreeMap<String, (usize, usize)> = BTreeMap::new();
-            for record in records.iter().filter(|record| record.succeeded() && has_workload(record)) {
-                let (failed, all) = count_requests(record, prefix);
-                let (failures, requests) = counts.entry(varied_levels(record, &varied)).or_default();
-                *failures += failed;
-                *requests += all;
-            }
-            let mut counts = Vec::from_iter(counts);
-            counts.retain(|(_, (failures, _))| *failures > 0);
-            counts.sort_by_key(|(_, (failures, requests))| Reverse(failures * 1_000_000 / requests));
-            let latency = format!("{prefix}latency");
-            for (levels, (failures, requests)) in counts.iter().take(MAX_NAMED_COMBINATIONS) {
-                warnings
-                    .push(format!("warning{levels}: {}", requests::failed(&latency, *failures, *requests)));
-            }
-            if counts.len() > MAX_NAMED_COMBINATIONS {
-                warnings.push(format!(
-                    "warning: `{latency}` leaves out smaller shares with {} more combinations of levels; see \
+        let mut counts = Vec::from_iter(counts);
+        counts.retain(|(_, (failures, _))| *failures > 0);
+        counts.sort_by_key(|(_, (failures, requests))| Reverse(failures * 1_000_000 / requests));
+        let latency = format!("{prefix}latency");
+        for (levels, (failures, requests)) in counts.iter().take(MAX_NAMED_COMBINATIONS) {
+            warnings.push(format!("warning{levels}: {}", requests::failed(&latency, *failures, *requests)));
+        }
+        if counts.len() > MAX_NAMED_COMBINATIONS {
+            warnings.push(format!(
+                "warning: `{latency}` leaves out smaller shares with {} more combinations of levels; see \
                      `{prefix}failed.count` in runs.csv",
-                    counts.len() - MAX_NAMED_COMBINATIONS
-                ));
-            }
+                counts.len() - MAX_NAMED_COMBINATIONS
+            ));
         }
-        warnings
     }
+    warnings
 }
 
 /// The prefixes of the workloads whose latencies are among these names.

@@ -17,7 +17,7 @@ use splay_engines::sim::{SIMULATION, SimulationFile};
 use splay_files::staleness::ReadFiles;
 pub use splay_machines::ERRORS;
 use splay_machines::{Identity, OPENED_FILES};
-use splay_model::departure::{Cause, Departure, DepartureKind};
+use splay_model::departure::{Cause, Departure, DepartureKind, Severity};
 use splay_reporters::results::read_after_exit;
 use splay_reporters::run_state::first_line;
 use splay_reporters::summary::{SUMMARY, Summary};
@@ -281,4 +281,25 @@ fn last_words(folder: &Path) -> String {
         lines.take_while(|line| !line.starts_with("splay: warning")).take(MAX_LINES).collect();
     last.reverse();
     if last.is_empty() { "no message".to_owned() } else { last.join(" ") }
+}
+
+impl Loaded {
+    /// Prepares a run's notes and warnings for its record. They name the user's files instead of the copies
+    /// that the run read.
+    fn stored_departures(&self, departures: &[Departure]) -> Vec<Departure> {
+        let mut stored = Vec::new();
+        for departure in departures.iter().filter(|departure| departure.severity != Severity::Flaw) {
+            let mut happened = shipped::without_folder(departure.happened.clone());
+            for input in &self.inputs {
+                if let Some(file) = &input.file {
+                    let copy = self.store.folder().join(&input.name);
+                    for path in std::path::absolute(&copy).into_iter().chain([copy.clone()]) {
+                        happened = happened.replace(&*path.to_string_lossy(), &file.to_string_lossy());
+                    }
+                }
+            }
+            stored.push(Departure { happened, ..departure.clone() });
+        }
+        stored
+    }
 }

@@ -72,7 +72,7 @@ impl Loaded {
         all.extend(crate::counted::warnings(&self.experiment, records));
         self.warn_of_lost_kinds(records, &mut all)?;
         self.warn_of_other_machines(records, &mut all)?;
-        all.extend(self.failed_requests(records));
+        all.extend(crate::departures::failed_requests(&self.experiment, records));
         warn_of_late_warm_ups(records, &mut all);
         self.warn_of_divided_seconds(records, &mut all);
         warn_of_equal_samples(records, &mut all);
