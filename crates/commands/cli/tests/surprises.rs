@@ -225,7 +225,7 @@ fn a_job_without_a_results_folder_reports_rules_and_seeds() {
     workspace.write("f.faults", "at 0.5s pause {2} for 0.1s\nat 30s crash {1}\n");
     let outcome = inside(&workspace, 1, "splay submit app.lua -n 8 --max-time 60 --wait --faults f.faults");
     says(&outcome, "`at 30s crash {1}`, but the run ended at");
-    says(&outcome, "passes the time to `math.randomseed`");
+    says(&outcome, "calls `math.randomseed` after reading the clock");
     assert!(!outcome.err.contains("pause {2}`"), "{outcome:#?}");
 }
 

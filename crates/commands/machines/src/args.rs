@@ -8,7 +8,7 @@ use clap::Args;
 use ipnet::Ipv4Net;
 
 use crate::detached_plan::{self, Plan};
-use crate::identity::{AllocatedNodes, Identity};
+use crate::identity::{AllocatedNodes, IN_NETWORK, Identity};
 use crate::providers::{Provider, Submitter, slurm};
 
 #[derive(Debug, Clone, Default, Args)]
@@ -61,9 +61,6 @@ impl Resolved {
         self.identity.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
-
-/// Separates the name of some machines from that of their network.
-pub(crate) const IN_NETWORK: &str = " in ";
 
 impl Target {
     fn parse(text: &str) -> Result<Target, String> {

@@ -10,7 +10,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::providers::ssh;
+/// Separates the name of some machines from that of their network.
+pub(crate) const IN_NETWORK: &str = " in ";
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Identity {
@@ -60,7 +61,7 @@ impl Identity {
     /// Whether a run that has recorded these facts counts for this request.
     pub fn accepts(&self, resolved: &str, grant: Option<&Grant>) -> bool {
         let Some(own) = &self.resolved else { return false };
-        if own != resolved && !ssh::are_same_hosts(own, resolved) {
+        if own != resolved && !are_same_hosts(own, resolved) {
             return false;
         }
         match (&self.partition, grant) {
@@ -91,6 +92,30 @@ impl fmt::Display for Grant {
             write!(f, " features={features}")?;
         }
         Ok(())
+    }
+}
+
+/// Whether two values of [`Identity::resolved`] are lists of the same SSH hosts, in the same network.
+fn are_same_hosts(one: &str, other: &str) -> bool {
+    let split = |resolved: &str| {
+        let list = resolved.strip_prefix("ssh:")?;
+        let (hosts, network) = list.split_once(IN_NETWORK).unwrap_or((list, ""));
+        Some((Vec::from_iter(hosts.split(',').map(str::to_owned)), network.to_owned()))
+    };
+    let (Some((hosts, network)), Some((other_hosts, other_network))) = (split(one), split(other)) else {
+        return false;
+    };
+    let are_among = |some: &[String], all: &[String]| {
+        some.iter().all(|host| all.iter().any(|known| is_same_destination(host, known)))
+    };
+    network == other_network && are_among(&hosts, &other_hosts) && are_among(&other_hosts, &hosts)
+}
+
+/// Addresses decide if both are known. Otherwise names do, because a lookup can fail for a while, or away from the site.
+pub(crate) fn is_same_destination(one: &str, other: &str) -> bool {
+    match (one.split_once('='), other.split_once('=')) {
+        (Some((_, address)), Some((_, other_address))) => address == other_address,
+        _ => one.split('=').any(|login| other.split('=').any(|other_login| login == other_login)),
     }
 }
 

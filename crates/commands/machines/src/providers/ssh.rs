@@ -9,8 +9,7 @@ use splay_common::failure::print_status;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Host, detached, output_of};
-use crate::args::IN_NETWORK;
-use crate::identity::Identity;
+use crate::identity::{Identity, is_same_destination};
 
 /// The environment variable with a command that replaces `ssh`, such as `oarsh`.
 const SHELL_VARIABLE: &str = "SPLAY_SSH";
@@ -122,30 +121,6 @@ impl Settings {
     }
 }
 
-/// Addresses decide if both are known. Otherwise names do, because a lookup can fail for a while, or away from the site.
-fn is_same_destination(one: &str, other: &str) -> bool {
-    match (one.split_once('='), other.split_once('=')) {
-        (Some((_, address)), Some((_, other_address))) => address == other_address,
-        _ => one.split('=').any(|login| other.split('=').any(|other_login| login == other_login)),
-    }
-}
-
-/// Whether two values of [`Identity::resolved`] are lists of the same SSH hosts, in the same network.
-pub fn are_same_hosts(one: &str, other: &str) -> bool {
-    let split = |resolved: &str| {
-        let list = resolved.strip_prefix("ssh:")?;
-        let (hosts, network) = list.split_once(IN_NETWORK).unwrap_or((list, ""));
-        Some((Vec::from_iter(hosts.split(',').map(str::to_owned)), network.to_owned()))
-    };
-    let (Some((hosts, network)), Some((other_hosts, other_network))) = (split(one), split(other)) else {
-        return false;
-    };
-    let are_among = |some: &[String], all: &[String]| {
-        some.iter().all(|host| all.iter().any(|known| is_same_destination(host, known)))
-    };
-    network == other_network && are_among(&hosts, &other_hosts) && are_among(&other_hosts, &hosts)
-}
-
 /// The IPv4 address to which ssh connects for this name.
 pub fn address(name: &str) -> Option<IpAddr> {
     Settings::of(name)?.addresses()?.find(|ip| ip.is_ipv4() && !ip.is_loopback())
@@ -206,7 +181,7 @@ mod tests {
         for now in ["ssh:me@a,me@b", "ssh:me@192.0.2.2,me@a", "ssh:me@b,me@c=me@192.0.2.1"] {
             assert!(counts(stored, now) && counts(now, stored), "{now}");
         }
-        let elsewhere = format!("{stored}{IN_NETWORK}192.0.2.0/24");
+        let elsewhere = format!("{stored} in 192.0.2.0/24");
         for now in ["ssh:me@a", "ssh:me@a,me@c", "ssh:me@a=me@192.0.2.3,me@b", "ssh:me@a,you@b", &elsewhere] {
             assert!(!counts(stored, now) && !counts(now, stored), "{now}");
         }
