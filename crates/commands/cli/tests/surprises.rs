@@ -230,6 +230,18 @@ fn a_job_without_a_results_folder_reports_rules_and_seeds() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
+fn a_job_that_is_submitted_again_reports_its_rules_too() {
+    let workspace = program("events.sleep(0.2) events.exit()");
+    workspace.write("f.faults", "at 3s crash {1}\nat 4s leave {2}\n");
+    let script =
+        "splay resubmit $(splay submit app.lua -n 2 --max-time 60 --detach --faults f.faults) --wait";
+    let outcome = inside(&workspace, 1, script);
+    says(&outcome, "crash {1}`, but the run ended at");
+    says(&outcome, "the churn trace first changes the nodes at 4s, but the run ended at");
+}
+
+#[test]
 fn a_sweep_of_seeds_passes_on_their_warnings() {
     let outcome = sim(&program(IDLE), &["-n=2", "--for=2s", "--seeds=1-3", "--faults", "at 9s crash {1}"]);
     says(&outcome, "warning in 3 seeds: the script has `at 9s crash {1}`");
@@ -543,7 +555,7 @@ fn real_engines_report_rules_and_seeds_too() {
         "math.randomseed(42) print(math.random()) events.sleep(job.position == 4 and 0.1 or 2) events.exit()",
     );
     let script = "at 0s pause {1} for 0.1s\nat 0.5s partition {1} from {2}\nat 1s crash {3}\n\
-                  at 1.5s crash {4}\nat 30s crash {1}\nat 40s leave {2}\n";
+                  at 1.5s crash {4}\nat 3s crash {1}\nat 4s leave {2}\n";
     workspace.write("f.faults", script);
     let told = || {
         let lines = departures(&workspace).into_iter().filter(|line| line.split(' ').nth(1) != Some("other"));

@@ -10,6 +10,7 @@ use splay_common::interrupt::Interrupt;
 use splay_common::program_files::read_program;
 use splay_common::shipped::program;
 use splay_engines::input::run_args::{OutputArgs, ResultsArgs};
+use splay_engines::input::scenario::Scenario;
 use splay_engines::input::task;
 use splay_engines::job::flags::SubmissionFlags;
 use splay_engines::job::request::collect_options;
@@ -229,7 +230,13 @@ pub fn resubmit(args: ResubmitArgs) -> Result<ExitCode, Failure> {
     let client = args.target.client()?;
     let path = format!("/jobs/{}/resubmit", path_segment(&args.id));
     let submitted: Submitted = client.send("POST", &path, &serde_json::json!({}))?;
-    stay(client, &submitted, &args.stay, args.target.json)
+    let status = stay(client, &submitted, &args.stay, args.target.json)?;
+    if args.stay.wait && status != ExitCode::from(STATUS_INTERRUPTED) {
+        let client = args.target.client()?;
+        let submission = retry(|| fetch_job(&client, &submitted.id))?.submission;
+        audit_job(client, &submitted, &submission, &Scenario::default())?;
+    }
+    Ok(status)
 }
 
 fn stay(client: Client, submitted: &Submitted, stay: &StayArgs, json: bool) -> Result<ExitCode, Failure> {

@@ -215,6 +215,7 @@ impl Scenario {
         seed: Seed,
     ) -> Result<Option<ScriptAudit>, Failure> {
         let mut plan = FaultPlan::empty(population, seed);
+        let as_trace = Vec::from_iter(churn.as_ref().and_then(AskedChurn::of_trace));
         if let Some(text) = &job.faults {
             let groups = Groups::of_environment(&job.environment.variables, population);
             plan = TestbedFaults::parse(text)
@@ -222,6 +223,11 @@ impl Scenario {
                 .map_err(|error| Failure::Usage(format!("--faults: {}", error.message)))?;
         }
         let time_limit = Duration::try_from_secs_f64(job.max_time).unwrap_or(Duration::MAX);
+        if self.churn.is_none() && self.faults.is_none() {
+            // A job that is submitted again has no scripts at hand, only what the controller has stored.
+            let has_rules = !as_trace.is_empty() || !plan.rules().is_empty();
+            return Ok(has_rules.then(|| ScriptAudit::new(plan, as_trace, Engine::Testbed, time_limit)));
+        }
         Ok(self.audit(plan, Engine::Testbed, time_limit))
     }
 
