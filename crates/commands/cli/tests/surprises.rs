@@ -317,6 +317,18 @@ fn requests_that_the_latencies_leave_out() {
 }
 
 #[test]
+#[ignore = "full tier: runs in real time"]
+fn a_job_without_a_results_folder_reports_requests_and_message_kinds() {
+    let workspace = program(CLIENTS);
+    workspace.write("f.faults", "from 1s to 2s loss 50% only nosuch\n");
+    let outcome = inside(&workspace, 1, "splay submit app.lua --for 5s --wait -q --faults f.faults -- fail");
+    says(&outcome, "that failed");
+    says(&outcome, "nosuch");
+    let outcome = inside(&workspace, 1, "splay submit app.lua --for 2s --wait -q -- succeed").ended(0);
+    assert!(!outcome.err.contains("warning"), "{outcome:#?}");
+}
+
+#[test]
 fn a_restart_keeps_the_hung_requests_of_the_earlier_life() {
     let workspace = program(CLIENTS);
     sim(&workspace, &["--for=10.1s", "--faults", "at 8.5s restart {1}", "--", "hang"]);
@@ -400,6 +412,7 @@ fn an_experiment_shows_warnings_but_not_how_its_files_were_read() {
         assert!(workspace.read("runs/experiments/e/report.html").contains(text));
     }
     assert!(omits());
+    assert!(workspace.read("runs/experiments/e/plot-1.svg").contains("omits unfinished requests"));
     assert_eq!(column(&workspace, "run.warnings").iter().filter(|cell| !cell.is_empty()).count(), 4);
 }
 
@@ -555,7 +568,7 @@ fn real_engines_report_rules_and_seeds_too() {
         "math.randomseed(42) print(math.random()) events.sleep(job.position == 4 and 0.1 or 2) events.exit()",
     );
     let script = "at 0s pause {1} for 0.1s\nat 0.5s partition {1} from {2}\nat 1s crash {3}\n\
-                  at 1.5s crash {4}\nat 3s crash {1}\nat 4s leave {2}\n";
+                  at 1.5s crash {4}\nat 30s crash {1}\nat 40s leave {2}\n";
     workspace.write("f.faults", script);
     let told = || {
         let lines = departures(&workspace).into_iter().filter(|line| line.split(' ').nth(1) != Some("other"));

@@ -284,7 +284,7 @@ impl RunState {
     }
 
     /// The departures of the program that only the complete run shows.
-    pub(crate) fn closing_departures(&self) -> Vec<Departure> {
+    pub fn closing_departures(&self) -> Vec<Departure> {
         let slack = if self.is_simulated { requests::SIMULATED_SLACK } else { requests::REAL_SLACK };
         let mut departures = self.requests.departures(&self.measures, slack);
         departures.extend(self.seeds.departure());

@@ -33,8 +33,9 @@ impl ProgramSeeds {
         let happened = format!("{} instances draw the same random numbers as others", shared.len());
         let departure = if shared.iter().any(|seed| seed.is_from_clock) {
             let advice = "remove the call, because each instance already has its own random seed";
-            Departure::warning(Cause::Program, format!("{happened}; {advice}"))
-                .although("the program calls `math.randomseed` after reading the clock")
+            let reason = "the program calls `math.randomseed` after reading the clock";
+            Departure::warning(Cause::Program, format!("{reason}, so {happened}; {advice}"))
+                .although("instances should be independent")
         } else {
             Departure::note(Cause::Program, format!("with equal seeds, {happened}"))
                 .although("the program calls `math.randomseed`")

@@ -1,13 +1,18 @@
-//! Finds the rules that had no effect in a job without a results folder, from the job's stored events.
+//! Finds the departures that only a complete run shows, for a job without a results folder: rules that had no
+//! effect, and requests that the latencies leave out. It replays the job's stored events and reports.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use crossbeam_channel::Sender;
 use splay_common::failure::Failure;
 use splay_engines::input::scenario::Scenario;
 use splay_import::churn::expand_schedule;
+use splay_model::departure::{DepartureKind, Severity};
 use splay_protocol::api::Submitted;
 use splay_protocol::submission::Submission;
+use splay_report::event::{Event, EventKind};
+use splay_reporters::run_state::RunState;
 use splay_reporters::warnings::{tell, warn};
 
 use super::events::Translator;
@@ -23,9 +28,6 @@ pub fn audit_job(
     submission: &Submission,
     scenario: &Scenario,
 ) -> Result<(), Failure> {
-    if submission.churn.is_none() && submission.faults.is_none() {
-        return Ok(());
-    }
     let job = retry(|| fetch_job(&client, &submitted.id))?.summary;
     let has_run_fully = job.is_at_time_limit() || exit_status(&job) == Some(0);
     let (Some(start), true) = (job.started_at, has_run_fully) else { return Ok(()) };
@@ -36,33 +38,61 @@ pub fn audit_job(
     let seed = submission.seeding.unwrap_or_default().seed(number);
     let churn = submission.churn.as_deref();
     let schedule = churn.map(|text| expand_schedule(text, seed)).transpose().map_err(Failure::Usage)?;
-    let Some(mut audit) = scenario.audit_of_job(submission, job.instances, schedule.clone(), seed)? else {
-        return Ok(());
-    };
+    let audit = scenario.audit_of_job(submission, job.instances, schedule.clone(), seed)?;
     let mut translator = Translator::new(start, job.instances, schedule);
     translator.time_limit = Duration::try_from_secs_f64(submission.max_time).ok();
+    let client = Arc::new(client);
+    let stored = read(&client, &submitted.id, follow::events, &mut translator)
+        .and_then(|events| Ok((events, read(&client, &submitted.id, follow::reports, &mut translator)?)));
+    let (mut events, reports) = match stored {
+        Ok(stored) => stored,
+        Err(why) => {
+            warn(&format!("can't tell whether the job ran as asked: {why}"));
+            return Ok(());
+        }
+    };
+    let mut departures = Vec::new();
+    if let Some(mut audit) = audit {
+        events.iter().for_each(|event| audit.apply(event));
+        departures = audit.conclude(events.iter().map(|event| event.at).max().unwrap_or_default());
+    }
+    events.extend(reports);
+    events.sort_by_key(|event| event.at);
+    let mut state = RunState::new(job.instances);
+    events.iter().for_each(|event| state.apply(event));
+    // The command has printed the other kinds while it was waiting.
+    let closing = state.closing_departures().into_iter().chain(state.kinds().departures());
+    departures.extend(closing.filter(|departure| match departure.kind {
+        DepartureKind::UnusedRule | DepartureKind::FailedRequests => true,
+        DepartureKind::UnfinishedRequests => departure.severity == Severity::Warning,
+        _ => false,
+    }));
+    departures.iter().for_each(tell);
+    Ok(())
+}
+
+/// Reads one of a job's streams to its end, without the program's output.
+fn read(
+    client: &Arc<Client>,
+    id: &str,
+    follow: fn(Arc<Client>, String, Sender<JobUpdate>),
+    translator: &mut Translator,
+) -> Result<Vec<Event>, String> {
     let (sender, updates) = crossbeam_channel::unbounded();
-    follow::events(Arc::new(client), submitted.id.clone(), sender);
-    let mut end = Duration::ZERO;
+    follow(client.clone(), id.to_owned(), sender);
+    let mut events = Vec::new();
     for update in updates {
         match update {
-            JobUpdate::Event(event) => {
-                for event in translator.event(event) {
-                    end = end.max(event.at);
-                    audit.apply(&event);
-                }
+            JobUpdate::Event(event) => events.extend(translator.event(event)),
+            JobUpdate::Report(report) => {
+                let event = translator.report(report);
+                events.extend(event.filter(|event| !matches!(event.what, EventKind::Output { .. })));
             }
-            JobUpdate::Failed(failure) => return Err(failure),
-            JobUpdate::ControllerLost(why) => {
-                warn(&format!("can't tell whether all rules took effect: {why}"));
-                return Ok(());
-            }
-            JobUpdate::EventsEnd => break,
+            JobUpdate::Failed(failure) => return Err(failure.to_string()),
+            JobUpdate::ControllerLost(why) => return Err(why),
+            JobUpdate::EventsEnd | JobUpdate::LinesEnd => break,
             _ => {}
         }
     }
-    for departure in audit.conclude(end) {
-        tell(&departure);
-    }
-    Ok(())
+    Ok(events)
 }
