@@ -21,8 +21,17 @@ const NEUTRAL_LABEL: &str = "remark";
 impl RunRecord {
     /// The cell of `run.warnings`.
     pub fn warnings_text(&self) -> String {
-        let doubts = self.departures.iter().filter(|departure| departure.severity == Severity::Warning);
+        let doubts = self.departures.iter().filter(|departure| {
+            departure.severity == Severity::Warning && departure.kind != DepartureKind::FailedRequests
+        });
         let mut texts: Vec<String> = doubts.map(Departure::to_string).collect();
+        // Unlike the run's own count of failed requests, the figures start after the warm-up.
+        for prefix in latency_prefixes(self.figures.keys().map(String::as_str)) {
+            let (failed, all) = count_requests(self, prefix);
+            if failed > 0 && has_workload(self) {
+                texts.push(requests::failed(&format!("{prefix}latency"), failed, all).to_string());
+            }
+        }
         texts.extend(self.warnings.iter().map(|text| format!("{NEUTRAL_LABEL}: {text}")));
         texts.join("; ")
     }
@@ -111,6 +120,17 @@ pub fn failed_share(plot: &Plot, records: &[&RunRecord]) -> f64 {
         }
     }
     share
+}
+
+/// Whether requests hung in any of these runs, so that one of a plot's latencies leaves them out.
+pub fn has_hung_requests(plot: &Plot, records: &[&RunRecord]) -> bool {
+    let prefixes = latency_prefixes(plot.measured());
+    let asked = Vec::from_iter(prefixes.iter().map(|prefix| requests::asked(&format!("{prefix}latency"))));
+    records.iter().flat_map(|record| &record.departures).any(|departure| {
+        departure.kind == DepartureKind::UnfinishedRequests
+            && departure.severity == Severity::Warning
+            && departure.asked.as_ref().is_some_and(|text| asked.contains(text))
+    })
 }
 
 fn has_workload(record: &RunRecord) -> bool {

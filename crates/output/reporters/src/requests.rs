@@ -150,7 +150,8 @@ impl Requests {
     }
 }
 
-fn asked(latency: &str) -> String {
+/// What every departure about a measure of latencies says was asked.
+pub fn asked(latency: &str) -> String {
     format!("`{latency}` is meant to cover every request")
 }
 

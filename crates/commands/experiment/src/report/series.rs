@@ -12,7 +12,7 @@ use super::{Report, references};
 use crate::audience::Audience;
 use crate::comparison::Comparison;
 use crate::decimal::product;
-use crate::departures::failed_share;
+use crate::departures::{failed_share, has_hung_requests};
 use crate::evaluation::evaluate_again;
 use crate::metrics::{self, LIVE, Series};
 use crate::plot::{Axis, Plot, PlotKind, Size};
@@ -89,11 +89,13 @@ impl View<'_> {
         let plot = self.plot;
         let mut panels = Vec::new();
         let mut failed: f64 = 0.0;
+        let mut has_hung = false;
         for panel in self.planned_panels() {
             let mut lines = Vec::new();
             for line in self.planned_lines(panel) {
                 let records = self.records_of(panel, &line);
                 failed = failed.max(failed_share(plot, &records));
+                has_hung |= has_hung_requests(plot, &records);
                 let points = self.points(&records)?;
                 lines.push(Line { name: line, points, source: Source::Measured, follows: None });
             }
@@ -109,7 +111,10 @@ impl View<'_> {
         title.extend(control);
         // A picture ends up in a paper without the report's warnings.
         if failed > 0.0 {
-            title.push(format!("omits failed requests (up to {}%)", number(100.0 * failed)));
+            title.push(format!("omits failed requests (up to {}% per run)", number(100.0 * failed)));
+        }
+        if has_hung {
+            title.push("omits unfinished requests".to_owned());
         }
         title.retain(|part| !part.is_empty());
         let has_faults = panels.iter().any(|panel| !panel.events.is_empty());
