@@ -95,6 +95,7 @@ def read_runs(folder: Path, warm_up: float) -> list[Run]:
     runs = pd.read_csv(folder / "runs.csv", dtype=str, keep_default_na=False)
     exact: dict[str, Any] = {"float_precision": "round_trip", "dtype": {"run": str, "key": str}}
     samples = pd.read_csv(folder / "samples.csv.gz", **exact)
+    samples["key"] = samples.key.str.replace(r"^'=", "=", regex=True)  # the guard against spreadsheet formulas
     counters = pd.read_csv(folder / "counters.csv.gz", **exact)
     instances = pd.read_csv(folder / "instances.csv.gz", **exact)
     samples["t"] = (samples.seconds * NANOSECONDS).round().astype("int64") + 1000
