@@ -19,7 +19,7 @@ local between = dht.between -- open interval (a, b) of the ring; (a, a) is all b
 local M = { bits = m }
 
 -- Each job, and so each seed of a simulation, has another ring.
-function M.id_of(node) return dht.id(job.ref .. "/" .. nodes.name(node), m) end
+function M.id_of(node) return dht.node_id(node, m) end
 
 -- Makes a node that has not joined yet.
 function M.new(settings)
@@ -154,6 +154,8 @@ function M.new(settings)
     local round = { N.stabilize, self.fix_fingers, self.check_predecessor, self.check_ring }
     self:periodic(p.period, round)
   end
+
+  function self:id_of(node) return M.id_of(node or n) end
 
   return require "chord.interface"(self, rpc, n, finger, m)
 end

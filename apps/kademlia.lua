@@ -30,7 +30,7 @@ local SEEKERS = 4 -- nodes that look for other overlays in each round, on averag
 
 -- Each job, and so each seed of a simulation, has other identifiers.
 function M.contact_of(node)
-  return { ip = node.ip, port = node.port, id = dht.hex_id(job.ref .. "/" .. nodes.name(node)) }
+  return { ip = node.ip, port = node.port, id = dht.node_hex_id(node) }
 end
 
 -- Seconds after its start at which a node joins a new overlay, which then grows exponentially.
@@ -336,6 +336,17 @@ function M.new(settings)
   function self:lookup(key)
     local replicas, hops_or_reason = self:replicas(key, 1)
     return replicas and replicas[1], hops_or_reason
+  end
+
+  self.bits = 160
+  function self:id_of(node) return M.contact_of(node or n).id end
+
+  function self:routing_table()
+    local entries = {}
+    for _, bucket in pairs(buckets) do
+      for _, contact in ipairs(bucket) do entries[#entries + 1] = messages.node(contact) end
+    end
+    return entries
   end
 
   self.view = { links = function()

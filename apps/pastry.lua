@@ -38,10 +38,10 @@ function M.defaults()
   }
 end
 
--- A node with its identifier, which differs from job to job.
+-- A node with its identifier, which differs from job to job. Published results depend on
+-- the empty salt, which gives other identifiers than no salt does.
 function M.identify(node)
-  local name = ("%s %s:%d"):format(job.ref, node.ip, node.port)
-  return { ip = node.ip, port = node.port, id = dht.hex_id(name, bits) }
+  return { ip = node.ip, port = node.port, id = dht.node_hex_id(node, bits, "") }
 end
 
 -- Makes a node that has not joined yet.
@@ -362,6 +362,8 @@ function M.new(given)
     self:periodic(settings.period, function() seek_other_rings(population) end)
     self:set_ready()
   end
+
+  function self:id_of(node) return M.identify(node or me).id end
 
   return require "pastry.interface"(self, rpc, leaf_set.sides, tables.rows)
 end

@@ -53,7 +53,7 @@ local height = total / width
 -- The identifiers depend on the job, so each seed of a simulation has other ones.
 local function describe(node, position)
   return {
-    id = dht.id(("%s/%s:%d"):format(job.ref, node.ip, node.port), bits),
+    id = dht.node_id(node, bits),
     x = (position - 1) % width, y = math.floor((position - 1) / width),
   }
 end

@@ -5,7 +5,7 @@ local messages, nodes = require "splay.messages", require "splay.nodes"
 return function(self, rpc, n, finger, bits)
   local N, _, rank = rpc.serve, self:population()
   self.n, self.finger, self.started = n, finger, job.started or misc.time()
-  self.open, self.close = rpc.open, rpc.close
+  self.open, self.close, self.bits = rpc.open, rpc.close, bits
   self.join_time = 7 * self.p.period * math.log(rank) -- the ring doubles every five rounds
 
   -- A node whose clock is behind must not wait for longer than the others.
@@ -31,6 +31,17 @@ return function(self, rpc, n, finger, bits)
       replicas[#replicas + 1] = messages.node(node)
     end
     return { unpack(replicas, 1, math.min(k, #replicas)) }
+  end
+
+  function self:routing_table()
+    local entries, is_listed = {}, { [n.id] = true }
+    for _, known in ipairs { N.successors, finger, { N.predecessor } } do
+      for _, node in pairs(known) do
+        if not is_listed[node.id] then entries[#entries + 1] = messages.node(node) end
+        is_listed[node.id] = true
+      end
+    end
+    return entries
   end
 
   local reported = {}

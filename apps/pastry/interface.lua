@@ -5,7 +5,17 @@ local BITS = 128
 
 return function(self, rpc, sides, rows)
   local N = rpc.serve
-  self.node, self.sides, self.rows = N, sides, rows
+  self.node, self.sides, self.rows, self.bits = N, sides, rows, BITS
+
+  function self:routing_table()
+    local known, entries, is_listed = misc.merge(N.leafs(), N.neighbours()), {}, {}
+    for number in pairs(rows) do known = misc.merge(known, N.row(number)) end
+    for _, node in ipairs(known) do
+      if not is_listed[node.id] then entries[#entries + 1] = messages.node(node) end
+      is_listed[node.id] = true
+    end
+    return entries
+  end
 
   local function find(key)
     if type(key) ~= "string" then error("a key is a string, not a " .. type(key), 3) end

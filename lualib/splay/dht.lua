@@ -3,8 +3,13 @@
 --- doesn't send any messages.
 ---
 --- An identifier is either a number of up to 52 bits or a lowercase hexadecimal string of any
---- length. `between`, `distance`, `ring_distance` and `xor` expect identifiers of the same type and
---- size. You can compare the resulting distances with `<`, just like identifiers.
+--- length. The identifiers in one call must have the same type and size. You can compare distances
+--- with `<`, just like identifiers.
+---
+--- You can pass a node in place of an identifier. It stands for its `id` field if it has one, and
+--- otherwise for its `node_id` or `node_hex_id`, to match the other arguments. A number doesn't
+--- reveal its size, so some functions then need `bits`. If all the arguments are nodes, `bits` of
+--- up to 52 selects numbers, and the default is 160 bits in hexadecimal.
 ---
 --- Since: 0.1
 local bxor, tohex = require("bit").bxor, require("bit").tohex
@@ -24,19 +29,22 @@ local values = base.common("hexadecimal digits", function()
 end)
 
 ---@alias splay.dht.id number|string
+---@alias splay.dht.key string|number|splay.Node
+---@alias splay.dht.operand splay.dht.id|splay.Node|{ id: splay.dht.id }
 
 local is_node = base.is_node
 
 ---@class splay.dht
 local M = {}
 
---- Returns the leading hexadecimal digits of the SHA-1 digest of a string or a node's address.
+--- Returns the leading hexadecimal digits of the SHA-1 digest of a key or a node's address. To give
+--- nodes identifiers that vary with the seed, use `node_hex_id`.
 ---
 --- `dht.hex_id("abc", 16)  --> "a999"`
 --- `dht.hex_id(job.me, 16)  --> "ccc2"`
 ---
 --- Errors: raises an error unless `bits` is a multiple of 4 from 4 to 160.
----@param what string|splay.Node the string or node to hash
+---@param what string|number|splay.Node the key or node to hash
 ---@param bits integer? identifier length in bits, a multiple of 4 up to 160; defaults to 160
 ---@return string id
 function M.hex_id(what, bits)
@@ -49,13 +57,14 @@ function M.hex_id(what, bits)
 end
 local hex_id = M.hex_id
 
---- Returns the leading bits of the SHA-1 digest of a string or a node's address, as a number.
+--- Returns the leading bits of the SHA-1 digest of a key or a node's address, as a number. To give
+--- nodes identifiers that vary with the seed, use `node_id`.
 ---
 --- `dht.id("abc", 16)  --> 43417`
 --- `dht.id(job.me, 16)  --> 52418`
 ---
 --- Errors: raises an error unless `bits` is an integer from 1 to 52.
----@param what string|splay.Node the string or node to hash
+---@param what string|number|splay.Node the key or node to hash
 ---@param bits integer? identifier length in bits, from 1 to 52; defaults to 40
 ---@return number id
 function M.id(what, bits)
@@ -65,6 +74,83 @@ function M.id(what, bits)
   end
   local digits = hex_id(what, bits + -bits % 4)
   return floor(tonumber(digits, 16) / 2 ^ (-bits % 4))
+end
+local number_id = M.id
+
+local function has_address(value) return is_node(value) and value.ip and value.port end
+
+-- `job.ref` names the seed in a simulation, and the run or the job on the other engines.
+local function name_in_job(node, salt)
+  if not has_address(node) then error("a node expected, got " .. type(node), 3) end
+  local job = base.globals().job
+  local separator = salt and " " .. salt or "/"
+  return (job and job.ref or "") .. separator .. node.ip .. ":" .. node.port
+end
+
+--- Returns a node's identifier in this run, as a number. All instances compute the same identifier
+--- for a node, but each seed of a simulation and each real run gives it a different one, because
+--- the function hashes `job.ref` along with the address.
+---
+--- `dht.node_id(job.me, 16)  --> e.g. 40917`
+---
+--- Errors: raises an error unless `bits` is an integer from 1 to 52.
+---
+--- Since: 0.8
+---@param node splay.Node
+---@param bits integer? identifier length in bits, from 1 to 52; defaults to 40
+---@param salt string|number? each salt gives the node another, independent identifier
+---@return number id
+function M.node_id(node, bits, salt) return number_id(name_in_job(node, salt), bits) end
+
+--- Works like `node_id`, but returns hexadecimal digits.
+---
+--- `dht.node_hex_id(job.me, 16)  --> e.g. "9fd5"`
+---
+--- Errors: raises an error unless `bits` is a multiple of 4 from 4 to 160.
+---
+--- Since: 0.8
+---@param node splay.Node
+---@param bits integer? identifier length in bits, a multiple of 4 up to 160; defaults to 160
+---@param salt string|number? each salt gives the node another, independent identifier
+---@return string id
+function M.node_hex_id(node, bits, salt) return hex_id(name_in_job(node, salt), bits) end
+
+local node_id, node_hex_id = M.node_id, M.node_hex_id
+
+-- The types of the operands that may be nodes.
+local is_object = base.common("types of nodes", function()
+  return { table = true, userdata = true }
+end)
+
+local NEEDS_BITS = "numeric identifiers need the argument `bits` here"
+
+local function own_id(operand) return type(operand) == "table" and operand.id or operand end
+
+-- Returns a node's identifier with the type and size of `model`. Other values are left as they are.
+local function id_like(model, operand, bits)
+  if not has_address(operand) then return operand end
+  if type(model) == "string" then return node_hex_id(operand, 4 * #model) end
+  if type(model) == "number" then return node_id(operand, bits or error(NEEDS_BITS, 4)) end
+  return bits and bits <= 52 and node_id(operand, bits) or node_hex_id(operand, bits)
+end
+
+-- Replaces the nodes among two or three operands with their identifiers.
+local function ids_of(bits, a, b, c)
+  a, b, c = own_id(a), own_id(b), own_id(c)
+  local model = not has_address(a) and a or not has_address(b) and b or c
+  return id_like(model, a, bits), id_like(model, b, bits), (id_like(model, c, bits))
+end
+
+-- Returns an identifier's digits. A number is padded on the right, so its leading bits stay first.
+local function digits_of(id, bits)
+  if type(id) == "string" then return id end
+  if type(id) ~= "number" then error("an identifier or a node expected, got " .. type(id), 3) end
+  if not bits then error(NEEDS_BITS, 3) end
+  if id < 0 or id >= 2 ^ bits or id % 1 ~= 0 then
+    error(("%s is not an identifier of %d bits"):format(id, bits), 3)
+  end
+  local padding = -bits % 4
+  return ("%016x"):format(id * 2 ^ padding):sub(-(bits + padding) / 4)
 end
 
 --- Returns a random identifier.
@@ -84,11 +170,15 @@ end
 ---
 --- `dht.between(1, 250, 5)  --> true`
 --- `dht.between("07", "07", "07")  --> false`
----@param id splay.dht.id
----@param a splay.dht.id
----@param b splay.dht.id
+---@param id splay.dht.operand
+---@param a splay.dht.operand
+---@param b splay.dht.operand
+---@param bits integer? size of the ring in bits; needed only to compare nodes with numbers
 ---@return boolean
-function M.between(id, a, b)
+function M.between(id, a, b, bits)
+  if is_object[type(id)] or is_object[type(a)] or is_object[type(b)] then
+    id, a, b = ids_of(bits, id, a, b)
+  end
   if a < b then return a < id and id < b end
   if b < a then return a < id or id < b end
   return id ~= a
@@ -114,13 +204,13 @@ end
 ---
 --- `dht.distance(250, 5, 8)  --> 11`
 --- `dht.distance("fa", "05")  --> "0b"`
----@generic T: splay.dht.id
----@param a T
----@param b T
+---@param a splay.dht.operand
+---@param b splay.dht.operand
 ---@param bits integer? size of the ring in bits; needed only for numeric identifiers
----@return T
+---@return splay.dht.id
 function M.distance(a, b, bits)
-  if type(a) == "number" then return (b - a) % 2 ^ bits end
+  if is_object[type(a)] or is_object[type(b)] then a, b = ids_of(bits, a, b) end
+  if type(a) == "number" then return (b - a) % 2 ^ (bits or error(NEEDS_BITS, 2)) end
   return core.distance(a, b) or subtract(b, a)
 end
 local distance = M.distance
@@ -129,12 +219,12 @@ local distance = M.distance
 ---
 --- `dht.ring_distance(5, 250, 8)  --> 11`
 --- `dht.ring_distance("05", "fa")  --> "0b"`
----@generic T: splay.dht.id
----@param a T
----@param b T
+---@param a splay.dht.operand
+---@param b splay.dht.operand
 ---@param bits integer? size of the ring in bits; needed only for numeric identifiers
----@return T
+---@return splay.dht.id
 function M.ring_distance(a, b, bits)
+  if is_object[type(a)] or is_object[type(b)] then a, b = ids_of(bits, a, b) end
   local short = type(a) == "string" and core.ring_distance(a, b)
   if short then return short end
   local up, down = distance(a, b, bits), distance(b, a, bits)
@@ -145,17 +235,19 @@ end
 ---
 --- `dht.xor(6, 3)  --> 5`
 --- `dht.xor("0f06", "0003")  --> "0f05"`
----@generic T: splay.dht.id
----@param a T
----@param b T
----@return T
-function M.xor(a, b)
+---@param a splay.dht.operand
+---@param b splay.dht.operand
+---@param bits integer? identifier length in bits; needed only to compare a node with a number
+---@return splay.dht.id
+function M.xor(a, b, bits)
+  if is_object[type(a)] or is_object[type(b)] then a, b = ids_of(bits, a, b) end
   if type(a) == "number" then
     local ah, bh = floor(a / 2 ^ 32), floor(b / 2 ^ 32)
     return bxor(ah, bh) * 2 ^ 32 + bxor(a - ah * 2 ^ 32, b - bh * 2 ^ 32) % 2 ^ 32
   end
   local result = core.xor(a, b)
   if result then return result end
+  if type(a) ~= "string" then error("an identifier or a node expected, got " .. type(a), 2) end
   result = ""
   for i = 1, #a, 8 do
     local x, y = a:sub(i, i + 7), b:sub(i, i + 7)
@@ -164,38 +256,59 @@ function M.xor(a, b)
   return result
 end
 
---- Returns one hexadecimal digit of an identifier as a number. Digit 1 is the most significant.
+--- Returns one hexadecimal digit of an identifier as a number. Digit 1 is the most significant. If
+--- `bits` isn't a multiple of 4, the last digit is padded with zeros on the right.
 ---
 --- `dht.digit("a93e", 2)  --> 9`
----@param id string a hexadecimal identifier
+--- `dht.digit(0xa93e, 2, 16)  --> 9`
+---@param id splay.dht.operand
 ---@param i integer position of the digit, starting at 1
+---@param bits integer? identifier length in bits; needed only for numeric identifiers
 ---@return integer? # nil if `i` is past the last digit
-function M.digit(id, i) return values[byte(id, i)] end
-local digit = M.digit
+function M.digit(id, i, bits)
+  if type(id) ~= "string" then id = digits_of(ids_of(bits, id), bits) end
+  return values[byte(id, i)]
+end
 
---- Returns the number of leading digits that two identifiers have in common.
----
---- `dht.common_digits("a93e", "a97e")  --> 2`
----@param a string
----@param b string
----@return integer
-function M.common_digits(a, b)
+local function common_digits(a, b)
   for i = 1, #a do
     if byte(a, i) ~= byte(b, i) then return i - 1 end
   end
   return #a
 end
-local common_digits = M.common_digits
+
+--- Returns the number of leading hexadecimal digits that two identifiers have in common.
+---
+--- `dht.common_digits("a93e", "a97e")  --> 2`
+--- `dht.common_digits(0xa93e, 0xa97e, 16)  --> 2`
+---@param a splay.dht.operand
+---@param b splay.dht.operand
+---@param bits integer? identifier length in bits; needed only for numeric identifiers
+---@return integer
+function M.common_digits(a, b, bits)
+  if type(a) ~= "string" or type(b) ~= "string" then
+    a, b = ids_of(bits, a, b)
+    a, b = digits_of(a, bits), digits_of(b, bits)
+  end
+  return common_digits(a, b)
+end
 
 --- Returns the number of leading bits that two identifiers have in common.
 ---
 --- `dht.common_bits("a93e", "a97e")  --> 9`
----@param a string
----@param b string
+--- `dht.common_bits(5, 4, 10)  --> 9`
+---@param a splay.dht.operand
+---@param b splay.dht.operand
+---@param bits integer? identifier length in bits; needed only for numeric identifiers
 ---@return integer
-function M.common_bits(a, b)
+function M.common_bits(a, b, bits)
+  if type(a) ~= "string" or type(b) ~= "string" then
+    a, b = ids_of(bits, a, b)
+    if a == b and type(a) == "number" and bits then return bits end -- without the padding
+    a, b = digits_of(a, bits), digits_of(b, bits)
+  end
   local n = common_digits(a, b)
-  local x, y = digit(a, n + 1), digit(b, n + 1)
+  local x, y = values[byte(a, n + 1)], values[byte(b, n + 1)]
   n = n * 4
   if not x or not y then return n end
   local differ = bxor(x, y)
@@ -203,10 +316,7 @@ function M.common_bits(a, b)
 end
 
 -- A node of either form stands for its address.
-local function text_of(name)
-  local is_node = (type(name) == "table" or type(name) == "userdata") and name.ip and name.port
-  return is_node and name.ip .. ":" .. name.port or name
-end
+local function text_of(name) return has_address(name) and name.ip .. ":" .. name.port or name end
 
 --- Uses rendezvous hashing to choose the nodes that store a key. Each name is hashed together with
 --- the key, and the names with the highest hashes are chosen. When a node joins or leaves, only the
@@ -216,10 +326,11 @@ end
 --- `dht.keepers({ "a", "b", "c", "d" }, "some key", 2)  --> { "d", "a" }`
 ---@generic T: string|number|splay.Node
 ---@param names T[] the candidates, as strings, numbers or nodes
----@param key string
+---@param key splay.dht.key
 ---@param count integer? maximum number of names to return; defaults to all of them
 ---@return T[] keepers the chosen names, highest hash first
 function M.keepers(names, key, count)
+  key = text_of(key)
   local found = core.keepers(names, key, count)
   if found then return found end
   local straws, sorted = {}, {}
@@ -246,32 +357,33 @@ end
 ---@generic T: string|number|splay.Node
 ---@param names T[] the names to place on the ring, which must be distinct
 ---@param points integer number of points on the ring for each name
----@return fun(key: string, count: integer?): T[] successors returns up to `count` names, or all of
---- them by default
+---@return fun(key: splay.dht.key, count: integer?): T[] successors returns up to `count` names, or
+--- all of them by default
 function M.ring(names, points)
   local all, texts = {}, {}
   for i = 1, #names do all[i], texts[i] = names[i], text_of(names[i]) end
   local ring = core.ring(texts, points)
-  return function(key, count) return core.from(all, key, count, ring) end
+  return function(key, count) return core.from(all, text_of(key), count, ring) end
 end
 
 local plain_xor, plain_ring_distance = M.xor, M.ring_distance
 
---- Returns a new array of the nodes closest to an identifier, nearest first. Each node must be a
---- table with an `id` field.
+--- Returns a new array of the nodes or identifiers that are closest to a target, nearest first.
 ---
 --- ```lua
 --- dht.closest({ { id = 1 }, { id = 9 }, { id = 6 } }, 7, 2, dht.xor)
 ---   --> { { id = 6 }, { id = 1 } }
+--- dht.closest({ 1, 9, 6 }, 15, 1, dht.ring_distance, 4)  --> { 1 }
 --- ```
----@generic T: { id: splay.dht.id }
+---@generic T: splay.dht.operand
 ---@param nodes T[]
----@param id splay.dht.id
+---@param id splay.dht.operand the target
 ---@param count integer? maximum number of nodes to return; defaults to all of them
----@param metric nil|fun(a: splay.dht.id, b: splay.dht.id): splay.dht.id the distance function;
+---@param metric nil|fun(a: any, b: any, bits: integer?): splay.dht.id the distance function;
 --- defaults to `dht.xor`
+---@param bits integer? identifier length in bits, which is passed on to the metric
 ---@return T[]
-function M.closest(nodes, id, count, metric)
+function M.closest(nodes, id, count, metric, bits)
   metric = metric or plain_xor
   if metric == plain_xor or metric == plain_ring_distance then
     local found = core.closest(nodes, id, count, metric == plain_ring_distance)
@@ -280,7 +392,8 @@ function M.closest(nodes, id, count, metric)
   local far, sorted = base.identity_table(), {}
   for i = 1, #nodes do
     local node = nodes[i]
-    sorted[i], far[node] = node, metric(node.id, id)
+    local from, to = ids_of(bits, node, id)
+    sorted[i], far[node] = node, bits and metric(from, to, bits) or metric(from, to)
   end
   sort(sorted, function(a, b) return far[a] < far[b] end)
   for i = #sorted, (count or #sorted) + 1, -1 do sorted[i] = nil end

@@ -148,4 +148,48 @@ function M.members(name)
   return members
 end
 
+-- Returns the number of nodes at a site, and a function that gives the position of each.
+local function site_members(name)
+  local text, count = definition(), node_count()
+  local key = ("positions of %s in %s of %d"):format(name, text, count)
+  local positions = require("splay.base_core").common(key, function()
+    return core.positions(text, count, name)
+  end)
+  return #positions, function(index) return positions[index] end
+end
+
+--- Returns distinct random members of a group as node values, excluding this instance. Nodes that
+--- are down can be chosen too. Unlike `groups.members`, this function takes time in proportion to
+--- `count`, however large the group is.
+---
+--- `groups.random("replicas", 2)  --> {}`
+---
+--- Errors: raises an error if the group is unknown, or if `count` isn't a whole number.
+---
+--- Since: 0.8
+---@param name string
+---@param count integer the maximum number of nodes to return
+---@return splay.messages.Node[] nodes in random order
+function M.random(name, count)
+  local names_sites, text, total = check_name(name), definition(), node_count()
+  if type(count) ~= "number" or count < 0 or count ~= math.floor(count) then
+    error("a number of nodes expected, not " .. tostring(count), 2)
+  end
+  local function position_at(index) return core.member(text, total, name, index) end
+  local size = core.size(text, total, name)
+  if names_sites then size, position_at = site_members(name) end
+  -- The first steps of a Fisher-Yates shuffle, which only stores the entries that have moved.
+  local chosen, moved, value_of = {}, {}, require("splay.messages").node
+  for step = 1, size do
+    if #chosen == count then break end
+    local drawn = math.random(step, size)
+    local position = position_at(moved[drawn] or drawn)
+    moved[drawn] = moved[step] or step
+    if position ~= job.position then
+      chosen[#chosen + 1] = value_of(list.at(position, true) or job.nodes[position])
+    end
+  end
+  return chosen
+end
+
 return M

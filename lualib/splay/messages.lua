@@ -13,7 +13,7 @@
 
 local core, base = require "splay.messages_core", require "splay.base_core"
 local error, setmetatable, tostring, random = error, setmetatable, tostring, math.random
-local pairs = pairs
+local pairs, type = pairs, type
 
 --- A node's address, as an immutable value. Node values with the same address are equal, and you
 --- can use them as table keys and order them with `<`. `tostring` and `..` convert them to
@@ -76,6 +76,36 @@ M.broadcast = core.broadcast
 ---@param delay number? seconds until the first call
 ---@return function stop cancels any further calls
 function M.every(period, f, delay) return core.every(period, f, delay, delay or random()) end
+
+--- Calls a function once after a delay. The function may wait. Until it's called or cancelled, the
+--- timer keeps the instance running.
+---
+--- ```lua
+--- local cancel = messages.after(1, function() events.fire("timer", "cancelled") end)
+--- messages.after(2, function() events.fire("timer", "expired") end)
+--- cancel()
+--- events.wait("timer", 3)  --> true, "expired"
+--- ```
+---
+--- Errors: raises an error if the delay is negative.
+---
+--- Since: 0.8
+---@param seconds number
+---@param f function
+---@return function cancel does nothing if the timer has already expired or been cancelled
+function M.after(seconds, f)
+  if type(seconds) ~= "number" or seconds < 0 or seconds ~= seconds then
+    error("bad argument #1 to 'after' (a delay of 0 or more seconds expected)", 2)
+  elseif type(f) ~= "function" then
+    error("bad argument #2 to 'after' (function expected, got " .. type(f) .. ")", 2)
+  end
+  local cancel
+  cancel = core.every(1, function()
+    cancel()
+    return f()
+  end, seconds)
+  return cancel
+end
 
 --- Returns this instance as a node value.
 ---

@@ -291,4 +291,82 @@ describe("digits", function()
   end)
 end)
 
+describe("operands", function()
+  local node_value = require("splay.messages").node
+
+  local function random_node()
+    return { ip = "192.0.2." .. math.random(200), port = math.random(60000) }
+  end
+
+  local function binary(id, bits)
+    local digits = {}
+    for i = 1, bits do digits[i] = math.floor(id / 2 ^ (bits - i)) % 2 end
+    return table.concat(digits)
+  end
+
+  it("that are nodes have one identifier for each salt", function()
+    local node = random_node()
+    expect(dht.node_id(node_value(node), 52)).equal(tonumber(dht.node_hex_id(node, 52), 16))
+    expect(dht.node_hex_id(node)).never.equal(dht.node_hex_id(node, 160, "second"))
+    expect(dht.node_hex_id(node)).never.equal(dht.hex_id(node))
+    expect(function() dht.node_id("key") end).errors("a node expected, got string")
+  end)
+
+  it("that are numbers have the digits and bits of their binary form", function()
+    for _ = 1, 300 do
+      local bits = math.random(52)
+      local a = dht.id(math.random(), bits)
+      local b = dht.xor(a, math.floor(dht.id(a, bits) / 2 ^ math.random(0, bits)))
+      local x, y, common = binary(a, bits), binary(b, bits), 0
+      while common < bits and x:byte(common + 1) == y:byte(common + 1) do common = common + 1 end
+      local digits = math.ceil(bits / 4)
+      local i = math.random(digits)
+      expect(dht.common_bits(a, b, bits)).equal(common)
+      expect(dht.common_digits(a, b, bits)).equal(a == b and digits or math.floor(common / 4))
+      expect(dht.digit(a, i, bits)).equal(tonumber((x .. "000"):sub(4 * i - 3, 4 * i), 2))
+      expect(dht.digit(a, digits + 1, bits)).is_nil()
+    end
+  end)
+
+  it("that are nodes stand for their identifiers", function()
+    for round = 1, 200 do
+      local is_number = round % 2 == 0
+      local bits = is_number and math.random(30, 52) or 4 * math.random(14, 40)
+      local ids, given = {}, {}
+      for i = 1, 3 do
+        local node = random_node()
+        ids[i] = (is_number and dht.node_id or dht.node_hex_id)(node, bits)
+        given[i] = ({ ids[i], node, node_value(node), { id = ids[i] } })[math.random(4)]
+      end
+      for name in ("distance ring_distance xor common_digits common_bits"):gmatch "%S+" do
+        expect(dht[name](given[1], given[2], bits)).equal(dht[name](ids[1], ids[2], bits))
+      end
+      expect(dht.between(given[1], given[2], given[3], bits)).equal(dht.between(unpack(ids)))
+      expect(dht.digit(given[1], 3, bits)).equal(dht.digit(ids[1], 3, bits))
+      for _, metric in ipairs { dht.xor, dht.ring_distance } do
+        local nearer = metric(ids[1], ids[3], bits) < metric(ids[2], ids[3], bits) and 1 or 2
+        local found = dht.closest({ given[1], given[2] }, given[3], 1, metric, bits)
+        expect(found[1]).equal(given[nearer])
+      end
+    end
+  end)
+
+  it("that are keys can be numbers or nodes", function()
+    local names, node = { "a", "b", "c", "d", "e" }, node_value(random_node())
+    for _, key in ipairs { 17, node } do
+      expect(dht.hex_id(key)).equal(dht.hex_id(tostring(key)))
+      expect(dht.keepers(names, key)).same(dht.keepers(names, tostring(key)))
+      expect(dht.ring(names, 4)(key)).same(dht.ring(names, 4)(tostring(key)))
+    end
+  end)
+
+  it("never get a guessed size", function()
+    local node = random_node()
+    expect(function() dht.between(7, node, node) end).errors("need the argument `bits`")
+    expect(function() dht.common_bits(7, 5) end).errors("need the argument `bits`")
+    expect(function() dht.distance(7, 5) end).errors("need the argument `bits`")
+    expect(function() dht.digit(256, 1, 8) end).errors("256 is not an identifier of 8 bits")
+  end)
+end)
+
 test.run()

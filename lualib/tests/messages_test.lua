@@ -193,6 +193,31 @@ describe("every", function()
   end)
 end)
 
+describe("after", function()
+  it("calls once, unless it's cancelled first", function()
+    local begun, calls = misc.time(), {}
+    local cancel_first = messages.after(0.1, function()
+      calls[#calls + 1] = misc.time() - begun
+      events.sleep(0.01)
+    end)
+    local cancel_second = messages.after(0.05, function() calls[#calls + 1] = "cancelled" end)
+    cancel_second()
+    await(function() return calls[1] end)
+    events.sleep(1.1) -- the timer is a periodic one that stops itself
+    cancel_first()
+    cancel_second()
+    expect(#calls).equal(1)
+    expect(calls[1]).at_least(0.099)
+  end)
+
+  it("rejects what is no delay or no function", function()
+    for _, delay in ipairs { -1, 0 / 0, "soon" } do
+      expect(function() messages.after(delay, print) end).errors("#1 to 'after'")
+    end
+    expect(function() messages.after(1) end).errors("#2 to 'after'")
+  end)
+end)
+
 describe("reliable links", function()
   it("keep the order, also of large messages", function()
     local links, received = messages.reliable(), {}

@@ -9,8 +9,7 @@ local rpc = require "splay.urpc"
 
 local app = table.remove(arg, 1)
 arg[1] = "stay"
-local id = dht.id
-function dht.id(_, bits) return id({ ip = "node", port = job.position }, bits) end
+function dht.node_id(_, bits) return dht.id({ ip = "node", port = job.position }, bits) end
 
 local function upvalue(f, wanted)
   for index = 1, math.huge do

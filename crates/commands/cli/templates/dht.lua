@@ -6,7 +6,7 @@
 -- Prints: `10 of 10 values found` on every instance.
 require "splay.base"
 local rpc = require "splay.rpc"
-local crypto = require "crypto"
+local dht = require "splay.dht"
 
 local M = {}
 
@@ -15,18 +15,16 @@ M.replicas = 2 -- nodes that store each value
 M.values = 10 -- values that each node stores and reads again
 M.pause = 2 -- seconds for the others to start, and at the end to finish
 
--- Returns the position of a text on the ring: 40 hexadecimal digits, which sort like the numbers.
-function M.hash(text) return crypto.evp.digest("sha1", text) end
-
--- Returns the nodes that store a key: the first ones whose hash follows that of the key.
+-- Returns the nodes that store a key: the first ones that follow the key's hash. A place on the
+-- ring has 40 hexadecimal digits, and the nodes get other places for each seed.
 function M.owners(key)
   local ring = {}
   for i = 1, #job.nodes do
     local node = job.nodes[i]
-    ring[i] = { place = M.hash(node.ip .. ":" .. node.port), node = node }
+    ring[i] = { place = dht.node_hex_id(node), node = node }
   end
   table.sort(ring, function(a, b) return a.place < b.place end)
-  local first, place = 1, M.hash(key)
+  local first, place = 1, dht.hex_id(key)
   while first <= #ring and ring[first].place < place do first = first + 1 end
   local owners = {}
   for i = 0, math.min(M.replicas, #ring) - 1 do
@@ -65,6 +63,8 @@ end
 
 -- For `splay run --plot ring`.
 view = {
+  id = job and dht.node_hex_id(job.me),
+  bits = 160,
   links = function() return job.nodes end,
   label = function() return misc.size(stored) .. " values" end,
 }

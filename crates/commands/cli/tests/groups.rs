@@ -35,6 +35,40 @@ fn all_engines_have_the_same_members() {
     }
 }
 
+/// Counts each ordered pair of members. Pearson's statistic has the mean `freedom`, and twice that variance.
+const RANDOM_MEMBERS: &str = r#"
+local groups, me = require "splay.groups", require("splay.messages").me()
+if job.position ~= 1 then return end
+for _, name in ipairs { "seeds", "attackers", "clients", "us-east", "clients@us-west+eu-west" } do
+  local others, counts, cells = {}, {}, 0
+  for _, node in ipairs(groups.members(name)) do others[#others + 1] = node ~= me and node or nil end
+  local all = groups.random(name, 1000)
+  table.sort(all)
+  assert(require("splay.misc").equals(all, others) and #groups.random(name, 0) == 0, name)
+  local freedom, statistic = #others * (#others - 1) - 1, 0
+  for _ = 1, 20 * (freedom + 1) do
+    local pair = groups.random(name, 2)
+    assert(#pair == 2 and pair[1] ~= pair[2], name)
+    local key = pair[1] .. " " .. pair[2]
+    counts[key], cells = (counts[key] or 0) + 1, cells + (counts[key] and 0 or 1)
+  end
+  for _, count in pairs(counts) do statistic = statistic + (count - 20) ^ 2 / 20 end
+  assert(cells == freedom + 1 and statistic < freedom + 5 * math.sqrt(2 * freedom), name)
+end
+print(select(2, pcall(groups.random, "seed", 1)), select(2, pcall(groups.random, "seeds", 1.5)))
+"#;
+
+#[test]
+fn random_members_are_distinct_and_uniform() {
+    let workspace = Workspace::with(RANDOM_MEMBERS);
+    let command = "sim app.lua -n 30 --topology regions --groups seeds=4,attackers=25%,clients=12";
+    let out = Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>())).ended(0).out;
+    assert!(
+        out.contains("did you mean `seeds`?") && out.contains("a number of nodes expected, not 1.5"),
+        "{out}"
+    );
+}
+
 /// Each client measures its round trip to replica 1.
 const ROUND_TRIP: &str = r#"
 require "splay.base"

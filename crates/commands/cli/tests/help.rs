@@ -165,7 +165,7 @@ fn short_help_names_every_command() {
 #[test]
 #[ignore = "full tier: slow"]
 fn options_are_grouped_by_what_they_do() {
-    let simulated_network = "--topology --latency --jitter --loss --loss-burst --duplicate --bandwidth --queue --queueing --tcp --port";
+    let simulated_network = "--topology --latency --jitter --loss --loss-burst --duplicate --bandwidth --queue --queueing --tcp --port --vary-addresses";
     let scripts = "--churn --churn-seed --grace --faults";
     let complete_groups = [
         ("run", "Network", "--first-port --latency --queue --queueing --topology --topology-places"),

@@ -41,6 +41,7 @@ mod groups;
 mod guide;
 mod help;
 mod hunt;
+mod identifiers;
 mod internet;
 #[path = "layers/main.rs"]
 mod layers;

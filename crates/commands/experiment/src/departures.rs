@@ -53,11 +53,14 @@ pub fn of_runs(records: &[RunRecord]) -> Vec<String> {
     });
     found.extend(earlier.iter().map(|line| line.replacen("note", NEUTRAL_LABEL, 1)));
     found
+        .extend(warnings::same_addresses(records.iter().map(|record| (record.seed, &record.departures[..]))));
+    found
 }
 
 /// The remaining notes.
 pub fn minor_notes(records: &[RunRecord]) -> Vec<String> {
-    lines(records, |record| record.departures.iter().filter(|note| !is_prominent(note)).cloned().collect())
+    let is_minor = |note: &&Departure| !is_prominent(note) && note.kind != DepartureKind::HashedAddresses;
+    lines(records, |record| record.departures.iter().filter(is_minor).cloned().collect())
 }
 
 fn lines(records: &[RunRecord], chosen: impl Fn(&RunRecord) -> Vec<Departure>) -> Vec<String> {

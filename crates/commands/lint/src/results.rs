@@ -7,8 +7,13 @@ use crate::types::TEXT;
 use crate::{Finding, FindingKind, View};
 
 /// Functions that take a function and call it later.
-const SCHEDULERS: [&str; 4] =
-    ["splay.events.run", "splay.events.thread", "splay.events.periodic", "splay.messages.every"];
+const SCHEDULERS: [&str; 5] = [
+    "splay.events.run",
+    "splay.events.thread",
+    "splay.events.periodic",
+    "splay.messages.every",
+    "splay.messages.after",
+];
 
 /// Functions that leave their arguments unchanged, and return a new value.
 const PURE_FUNCTIONS: [&str; 8] = [

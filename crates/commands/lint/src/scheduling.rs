@@ -25,8 +25,10 @@ fn never_run(view: &View<'_>) -> Option<Finding> {
     }
     let threads = ["thread", "periodic", "rounds"].map(|name| ("splay.events", name));
     let servers = RPC_MODULES.map(|module| (module, "server"));
-    let starters =
-        threads.into_iter().chain(servers).chain(["on", "every"].map(|name| ("splay.messages", name)));
+    let starters = threads
+        .into_iter()
+        .chain(servers)
+        .chain(["on", "every", "after"].map(|name| ("splay.messages", name)));
     // A file that only starts threads inside its functions may be another program's module.
     let mut uses = facts.members.iter().filter(|(.., at)| facts.unconditional.contains(at));
     let (module, name, at) = uses

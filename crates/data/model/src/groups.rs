@@ -141,20 +141,27 @@ impl Groups {
     /// The positions of a group's members; `None`: there is no such group.
     pub fn positions(&self, name: &str) -> Option<impl Iterator<Item = u32>> {
         let number = self.0.iter().position(|sized| sized.group.name == name)?;
+        Some((1..=self.0[number].members).map(move |count| self.position_in(number, count)))
+    }
+
+    /// The position of a group's member, counted from 1.
+    pub fn position(&self, name: &str, count: u32) -> Option<u32> {
+        let number = self.0.iter().position(|sized| sized.group.name == name)?;
+        (1..=self.0[number].members).contains(&count).then(|| self.position_in(number, count))
+    }
+
+    /// Each of many clients asks for a few members, so this is a binary search.
+    fn position_in(&self, number: usize, count: u32) -> u32 {
         let (own, earlier) = (&self.0[number], &self.0[..number]);
-        let members_up_to = move |position: u32| {
+        let members_up_to = |position: u32| {
             own.members_among(earlier.iter().fold(position, |left, sized| left - sized.members_among(left)))
         };
-        // Each of many clients asks for a few replicas, so the time must not grow with the job.
-        let position = move |count: u32| {
-            let (mut low, mut high) = (count, self.0[0].candidates);
-            while low < high {
-                let middle = low.midpoint(high);
-                if members_up_to(middle) < count { low = middle + 1 } else { high = middle }
-            }
-            low
-        };
-        Some((1..=own.members).map(position))
+        let (mut low, mut high) = (count, self.0[0].candidates);
+        while low < high {
+            let middle = low.midpoint(high);
+            if members_up_to(middle) < count { low = middle + 1 } else { high = middle }
+        }
+        low
     }
 
     /// The index of each node's region, in a topology with the first `count` of [`REGIONS`]. Each group takes its regions in

@@ -18,7 +18,7 @@ local ids = {} -- caches each node's identifier
 ---@param node splay.messages.Node
 ---@return integer
 local function id_of(node)
-  ids[node] = ids[node] or dht.id(node, m)
+  ids[node] = ids[node] or dht.node_id(node, m)
   return ids[node]
 end
 

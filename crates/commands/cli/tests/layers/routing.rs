@@ -135,3 +135,39 @@ fn kademlia_finds_a_value_immediately_after_a_restart() {
     workspace.write("f", "at 15s restart {3}");
     says(&workspace, "sim app.lua -n 4 --for 20s --faults f", 0, "the stored value");
 }
+
+/// Each node's identifier predicts the owners of keys, and its table has its closest neighbour.
+#[test]
+#[ignore = "full tier: slow"]
+fn identifiers_and_routing_tables_explain_the_lookups() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local dht, messages = require 'splay.dht', require 'splay.messages'
+         local ring = require(arg[1]).start {}
+         local function to_successor(id, key) return dht.distance(key, id, ring.bits) end
+         local metric = ({ chord = to_successor, pastry = dht.ring_distance, kademlia = dht.xor })[arg[1]]
+         local function by_distance(id)
+           local all = {}
+           for i, node in ipairs(messages.nodes()) do all[i] = { node = node, id = ring:id_of(node) } end
+           return dht.closest(all, id, nil, metric)
+         end
+         events.run(function()
+           events.sleep(30)
+           local key = 'key ' .. job.position
+           local hash = type(ring:id_of()) == 'number' and dht.id or dht.hex_id
+           assert(ring:lookup(key) == by_distance(hash(key, ring.bits))[1].node, 'another owner')
+           local listed, around = {}, by_distance(ring:id_of())
+           for _, node in ipairs(ring:routing_table()) do
+             assert(node.position and node ~= messages.me() and not listed[node], 'a wrong entry')
+             listed[node] = true
+           end
+           assert(around[1].node == messages.me() and listed[around[2].node], 'no neighbour')
+           print 'explained'
+         end)",
+    );
+    for protocol in PROTOCOLS {
+        let outcome =
+            super::splay(&workspace, &format!("sim app.lua -n 30 --for 32s -- {protocol}")).ended(0);
+        assert_eq!(outcome.out.matches("explained").count(), 30, "{protocol}: {outcome:#?}");
+    }
+}

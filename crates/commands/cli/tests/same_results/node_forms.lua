@@ -13,5 +13,7 @@ local function agree(choose)
 end
 
 assert(agree(dht.keepers) and agree(function(nodes, key) return dht.ring(nodes, 4)(key) end))
+assert(dht.node_id(values[1]) == dht.id(job.ref .. "/" .. values[1]))
+assert(dht.xor(values[1], values[2]) == dht.xor(tables[1], dht.node_hex_id(tables[2])))
 assert(groups.of(values[1]) == groups.of(tables[1]))
 print(misc.sort_by(values, function(node) return node end)[1].position)

@@ -36,6 +36,10 @@ options!(
         #[arg(help_heading = "Network", hide_short_help = true)]
         #[serde(rename = "first_port")]
         pub port: u16,
+        /// Let the seed choose the port, so that a program that hashes `ip:port` gets other identifiers for each seed.
+        #[arg(long, conflicts_with = "port", help_heading = "Network", hide_short_help = true)]
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub vary_addresses: bool,
         /// Run all instances in one Lua state, or each in its own.
         ///
         /// One state needs much less memory. `auto` chooses it above 64 instances.
@@ -95,6 +99,20 @@ options!(
         pub excuse_deadlines: bool,
     }
 );
+
+/// `--vary-addresses` chooses among this many ports. They all have five digits, so that messages keep their sizes,
+/// and they stay below the ports of outgoing connections.
+const VARIED_PORTS: u64 = 12_000;
+
+impl Sim {
+    /// Applies `--vary-addresses`. Consecutive seeds get consecutive ports, because random ones would coincide
+    /// in a long sweep.
+    fn choose_port(&mut self, seed: Seed) {
+        if self.vary_addresses {
+            self.port = DEFAULT_PORT + (seed.number % VARIED_PORTS) as u16;
+        }
+    }
+}
 
 impl Engine for Sim {
     const KIND: splay_report::Engine = splay_report::Engine::Simulator;
@@ -158,6 +176,7 @@ impl SimSpec {
     pub fn varied(&self, seed: Seed, nodes: u32) -> Result<SimSpec, Failure> {
         let mut spec = self.clone();
         spec.common.set_seed(seed);
+        spec.engine.choose_port(seed);
         if spec.common.churn.is_none() {
             spec.common.size = nodes;
         }
@@ -211,6 +230,7 @@ impl SimSpec {
 fn fill_defaults(common: &mut Common, engine: &mut Sim, instances: u32) {
     common.fill_defaults();
     engine.network.fill_defaults();
+    engine.choose_port(common.seed());
     if engine.lua_states == LuaStates::Auto {
         engine.lua_states =
             LuaStates::automatic(instances, common.sandbox, common.max_memory_bytes.is_some());

@@ -56,6 +56,7 @@ const SIM: Samples = &[
     &["--bandwidth=100kbps"],
     &["--tcp=linux", "--tcp=ideal", "--tcp=earlier"],
     &["--port=99"],
+    &["--vary-addresses"],
     &["--lua-states=auto", "--lua-states=shared", "--lua-states=separate"],
     &["--garbage=50%"],
     &["--cpu-model=off", "--cpu-model=resume=1.5us", "--cpu-model=send=2us,receive=3us,byte=0.007ns"],

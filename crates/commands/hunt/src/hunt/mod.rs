@@ -44,6 +44,7 @@ use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED,
 use splay_common::interrupt::Interrupt;
 use splay_engines::input::scenario::{Scenario, ScenarioSource};
 use splay_engines::sim;
+use splay_model::departure::DepartureKind;
 use splay_model::quantity::duration_text;
 use splay_model::script::Script;
 use splay_model::seed::Seed;
@@ -196,7 +197,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     pool.audits = true;
     let mut first = run_once(&start, &mut pool, &interrupt)?;
     pool.audits = false;
-    for departure in &first.departures {
+    for departure in first.departures.iter().filter(|one| one.kind != DepartureKind::HashedAddresses) {
         print_status(&departure.labelled());
     }
     // The search makes this run again, and a runner tells things once.

@@ -25,7 +25,7 @@ fn result_of_reader(module: &str, function: &str) -> Option<TypeSet> {
         ("splay.nodes", "at") => NODE_TABLE | NIL,
         ("splay.check", "always" | "eventually" | "expose" | "global" | "converges")
         | ("splay.events", "run" | "thread" | "periodic")
-        | ("splay.messages", "every")
+        | ("splay.messages", "every" | "after")
         | ("splay.log", "print" | "debug" | "info" | "warning" | "error") => UNKNOWN,
         (_, "ping" | "server") if RPC_MODULES.contains(&module) => UNKNOWN,
         _ => return None,

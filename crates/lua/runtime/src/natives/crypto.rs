@@ -11,6 +11,7 @@ use sha2::{Sha224, Sha256, Sha384, Sha512};
 use crate::native;
 use crate::vm::{Ctx, NativeError, NativeFunction, NativeModule, NativeResult, Return, Stack};
 
+use super::dht::note_if_address;
 use super::function_table;
 
 /// The module behind `crypto`.
@@ -242,15 +243,23 @@ native! {
     /// `evp.digest(type, bytes[, raw]) -> digest`
     fn evp_digest(cx, stack) {
         let mut digest = Digest::new(&algorithm(stack, 1)?).ok_or_else(invalid_type)?;
-        digest.update(&stack.check_bytes(2)?);
+        let bytes = stack.check_bytes(2)?;
+        note_if_address(cx, &bytes);
+        digest.update(&bytes);
         give(stack, digest.finish(), 3)
     }
 
     /// `object:update(bytes) -> object`
-    fn evp_update(cx, stack) { update::<Digest>(stack) }
+    fn evp_update(cx, stack) {
+        note_if_address(cx, &stack.bytes(2).unwrap_or_default());
+        update::<Digest>(stack)
+    }
 
     /// `object:digest([bytes[, raw]]) -> digest` of all bytes so far; more may follow.
-    fn evp_object_digest(cx, stack) { digest::<Digest>(stack) }
+    fn evp_object_digest(cx, stack) {
+        note_if_address(cx, &stack.bytes(2).unwrap_or_default());
+        digest::<Digest>(stack)
+    }
 
     /// `object:clone() -> object` in the same state
     fn evp_clone(cx, stack) {

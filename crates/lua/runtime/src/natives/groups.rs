@@ -20,6 +20,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"size", size),
                 (c"positions", positions),
                 (c"position", position),
+                (c"member", member),
                 (c"site", site),
                 (c"is_site", is_site),
                 (c"includes", includes),
@@ -73,6 +74,14 @@ native! {
             stack.push_int(position.into());
             stack.raw_set_index(-2, index);
         }
+        Ok(Return::Values(1))
+    }
+
+    /// `member(text, nodes, name, index) -> position`; nothing if the group has no such member
+    fn member(_cx, stack) {
+        let index = stack.check_number(4)? as u32;
+        let Some(position) = groups(stack).position(&text(stack, 3), index) else { return Ok(Return::Values(0)) };
+        stack.push_int(position.into());
         Ok(Return::Values(1))
     }
 

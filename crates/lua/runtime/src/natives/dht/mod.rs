@@ -3,12 +3,14 @@
 //! Identifiers are texts of lowercase hexadecimal digits, or whole numbers. For other ones, and where
 //! two distances are equal, `closest` and `keepers` return nil: the definition in Lua decides then.
 
+mod addresses;
 mod id;
 mod ring;
 
 use std::cell::RefCell;
 use std::sync::Arc;
 
+pub(super) use addresses::note_if_address;
 use id::Id;
 use ring::{Ring, digest};
 use sha1::{Digest as _, Sha1};
@@ -149,7 +151,9 @@ fn find_keepers(stack: Stack) -> Option<Vec<i32>> {
 native! {
     /// `sha1(text) -> digest` in hexadecimal digits.
     fn sha1(cx, stack) {
-        let digest = Sha1::digest(&*stack.check_bytes(1)?);
+        let text = stack.check_bytes(1)?;
+        note_if_address(cx, &text);
+        let digest = Sha1::digest(&*text);
         stack.push_str(&hex::encode(digest));
         Ok(Return::Values(1))
     }
@@ -192,6 +196,7 @@ native! {
             let Some(name) = stack.bytes(3) else {
                 return Err(NativeError::Argument(1, format!("name {index} is a {}", stack.type_name(3))));
             };
+            note_if_address(cx, &name);
             names.push(name.to_vec());
             stack.set_top(2);
         }

@@ -1,0 +1,112 @@
+//! Tests that seeds vary the nodes' identifiers, and that a sweep says so when they don't.
+
+use crate::support::experiment::{column, experiment};
+use crate::support::{Outcome, Workspace};
+
+const NOTE: &str = "seeds hashed the same addresses";
+
+fn splay(workspace: &Workspace, command: &str) -> Outcome {
+    Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>())).ended(0)
+}
+
+/// Measures the largest share of a ring that one node owns, relative to the mean share.
+const BALANCE: &str = "
+local dht, measure = require 'splay.dht', require 'splay.measure'
+local p = require('splay.cli').parameters { id = 'node_id' }
+if job.position > 1 then return end
+local ids = {}
+for i, node in ipairs(job.nodes) do ids[i] = dht[p.id](node, 40) end
+table.sort(ids)
+local most = ids[1] + 2 ^ 40 - ids[#ids]
+for i = 2, #ids do most = math.max(most, ids[i] - ids[i - 1]) end
+measure('busiest', most / 2 ^ 40 * #ids)";
+
+/// n times the largest of n uniform spacings has the mean H(n), and a standard deviation below π / √6.
+#[test]
+#[ignore = "full tier: many runs"]
+fn the_busiest_nodes_load_is_the_harmonic_number() {
+    const SEEDS: usize = 100;
+    for (nodes, id, varies_addresses) in [(16, "node_id", false), (128, "node_id", false), (16, "id", true)] {
+        let workspace = Workspace::with(BALANCE);
+        let options =
+            format!("seeds = '1-{SEEDS}'\ninstances = {nodes}\nvary_addresses = {varies_addresses}");
+        workspace.write("e.toml", &format!("app = 'app.lua'\n{options}\narguments = {{ id = '{id}' }}"));
+        let outcome = experiment(&workspace, &["run", "e.toml"]).ended(0);
+        assert!(!outcome.err.contains(NOTE), "{outcome:#?}");
+        let mut loads: Vec<f64> =
+            column(&workspace, "busiest").iter().map(|text| text.parse().unwrap()).collect();
+        let mean = loads.iter().sum::<f64>() / SEEDS as f64;
+        let harmonic: f64 = (1..=nodes).map(|k| 1.0 / f64::from(k)).sum();
+        let standard_error = std::f64::consts::PI / (6.0 * SEEDS as f64).sqrt();
+        assert!(
+            (mean - harmonic).abs() < 3.0 * standard_error,
+            "{nodes}, {id}: {mean} instead of {harmonic}"
+        );
+        loads.sort_by(f64::total_cmp);
+        loads.dedup();
+        assert_eq!(loads.len(), SEEDS, "every seed has its own ring");
+    }
+}
+
+#[test]
+fn several_seeds_that_hash_the_same_addresses_get_a_note() {
+    for (code, has_note) in [
+        ("dht.id(job.me)", true),
+        ("dht.hex_id(tostring(require('splay.messages').me()))", true),
+        ("dht.ring(job.nodes, 4)", true),
+        ("crypto.evp.digest('sha1', job.me.ip .. ':' .. job.me.port)", true),
+        ("crypto.evp.new('sha1'):digest(job.me.ip .. job.me.port)", true),
+        ("dht.node_id(job.me)", false),
+        ("dht.id('key') dht.id(20000) dht.id('192.0.2.1:20000')", false),
+    ] {
+        let workspace =
+            Workspace::with(&format!("local dht, crypto = require 'splay.dht', require 'crypto' {code}"));
+        let said = splay(&workspace, "sim app.lua -n 2 --seeds 1-2").err;
+        assert_eq!(said.contains(&format!("note: 2 {NOTE}")), has_note, "{code}: {said}");
+    }
+}
+
+#[test]
+fn one_seed_and_varied_addresses_get_no_note() {
+    let workspace = Workspace::with("print(require('splay.dht').id(job.me))");
+    for options in ["--seed 2", "--seeds 2", "--seeds 1-2 --vary-addresses"] {
+        let said = splay(&workspace, &format!("sim app.lua -n 2 {options}")).err;
+        assert!(!said.contains("hash"), "{options}: {said}");
+    }
+    for (seeds, has_note) in [("1", false), ("'1-2'", true)] {
+        workspace.write("e.toml", &format!("app = 'app.lua'\ninstances = [2, 3]\nseeds = {seeds}"));
+        let said = experiment(&workspace, &["run", "e.toml"]).ended(0).err;
+        assert_eq!(said.contains(NOTE), has_note, "{said}");
+    }
+}
+
+#[test]
+fn a_run_with_varied_addresses_works_in_the_sandbox_and_replays() {
+    let workspace = Workspace::with(
+        "require 'splay.base'
+         local messages = require 'splay.messages'
+         function messages.on.hello(from) print(from) end
+         events.run(function() if job.position == 1 then messages.send(job.nodes[2], 'hello') end end)",
+    );
+    let outcome =
+        splay(&workspace, "sim app.lua -n 2 --for 1s --seed 7 --vary-addresses --sandbox --record r");
+    assert_eq!(outcome.lines(), ["10.0.0.1:20007"]);
+    splay(&workspace, "replay r");
+}
+
+/// The texts are those that release 0.7.0 hashed, so published seeds keep their rings.
+#[test]
+fn the_bundled_rings_keep_their_identifiers() {
+    let workspace = Workspace::with(
+        "local digest = require('crypto').evp.digest
+         for name, expected in pairs {
+           chord = tonumber(digest('sha1', 'sim-3/10.0.0.1:20000'):sub(1, 10), 16),
+           kademlia = digest('sha1', 'sim-3/10.0.0.1:20000'),
+           pastry = digest('sha1', 'sim-3 10.0.0.1:20000'):sub(1, 32),
+         } do
+           assert(require(name).new({}):id_of() == expected, name)
+         end
+         print 'same' os.exit()",
+    );
+    assert!(splay(&workspace, "sim app.lua -n 1 --seed 3").out.contains("same"));
+}
