@@ -13,9 +13,9 @@ use crate::input::topology::tell_once;
 
 /// Completes a script that was read from `path`.
 pub fn read(script: &mut Script, path: &Path) -> Result<(), Failure> {
-    script.read_traces(|name| {
-        let path = path.with_file_name(name);
-        let (trace, reading) = splay_import::rate_trace::parse(&churn::read(&path)?)
+    script.read_traces(|source| {
+        let path = path.with_file_name(&source.file);
+        let (trace, reading) = splay_import::rate_trace::parse(&churn::read(&path)?, source)
             .map_err(|error| Failure::Source { path: path.clone(), error: error.into() })?;
         if let Some(reading) = reading {
             tell_once(remark, format!("{}: {reading}", path.display()));
@@ -27,8 +27,8 @@ pub fn read(script: &mut Script, path: &Path) -> Result<(), Failure> {
 /// The files that a script names, as it names them.
 pub fn names(script: &Script) -> Vec<PathBuf> {
     let mut names = Vec::new();
-    let Ok(()) = script.clone().read_traces(|name| {
-        names.push(name.into());
+    let Ok(()) = script.clone().read_traces(|source| {
+        names.push(PathBuf::from(&source.file));
         Ok::<_, Infallible>(None)
     });
     names

@@ -165,7 +165,7 @@ impl<'a> Roles<'a> {
         candidates(
             &self.columns,
             &[
-                &|column| is_time(column) && (column.most(is_date) || column.has_times_since_1970()),
+                &|column| is_time(column) && column.has_dates(),
                 &|column| is_time(column) && (!is_latency(column) || self.options.time.is_some()),
                 &|column| self.is(column, Role::Came) || self.is(column, Role::Went),
                 &|column| self.is(column, Role::Open) && column.most(is_date),

@@ -6,6 +6,7 @@ use std::fmt;
 use super::cell::{DecimalMarks, is_missing, number};
 use super::header::{Header, Word};
 use super::split::Separator;
+use super::time::is_date;
 use super::{Row, TableError, shell_word};
 
 /// Rows that show the kind of a column. The chosen reading checks all rows.
@@ -64,6 +65,11 @@ impl<'a> Column<'a> {
 
     pub fn has_times_since_1970(&self) -> bool {
         self.most(|cell| number(cell).is_some_and(|number| number >= EPOCH_SECONDS))
+    }
+
+    /// Whether it has dates, as text or as times since 1970.
+    pub fn has_dates(&self) -> bool {
+        self.most(is_date) || self.has_times_since_1970()
     }
 
     /// Makes an error that marks its cell in a row.

@@ -12,8 +12,8 @@
 //! * decimals: point or comma. A mark that can also separate thousands (`1,200` next to `30`) is an error.
 //!   `1,200.5` and `1.200,5` have only one reading.
 //! * missing values: an empty cell, `nan`, `N/A`, `null`, a dash.
-//! * dates: `2026-03-01 18:30:00` (UTC without an offset), `2026/03/01 18:30`, `01.03.2026 18:30`; in uptimes
-//!   also `20260301` and `20260301183000`.
+//! * dates: `2026-03-01 18:30:00` (UTC without an offset), `2026/03/01 18:30`, `01.03.2026 18:30`,
+//!   `2026.03.01_18.30.00`; in uptimes and rates also `20260301` and `20260301183000`.
 
 pub(crate) mod cell;
 mod column;
@@ -109,12 +109,11 @@ impl<'a> Row<'a> {
         has(Word::From) && has(Word::To) || has(Word::Node) && headers.iter().all(is_known)
     }
 
-    /// Makes one cell of a date and a time of day that a space separates.
-    fn join_date_and_clock(&mut self) {
-        let is_split = |pair: &[&str]| time::is_clock(pair[1]) && time::is_day(pair[0]);
-        while let Some(at) = self.cells.windows(2).position(is_split) {
-            let clock = self.cells.remove(at + 1);
-            self.cells[at] = &self.text[self.offset(self.cells[at])..self.offset(clock) + clock.len()];
+    /// Makes one cell of neighbours that belong together, such as a date and a time of day that a space separates.
+    pub fn join_cells(&mut self, is_split: impl Fn(&str, &str) -> bool) {
+        while let Some(at) = self.cells.windows(2).position(|pair| is_split(pair[0], pair[1])) {
+            let next = self.cells.remove(at + 1);
+            self.cells[at] = &self.text[self.offset(self.cells[at])..self.offset(next) + next.len()];
         }
     }
 }
@@ -201,7 +200,7 @@ impl<'a> Table<'a> {
                 }
             }
             if self.separator == Separator::Spaces && Some(row.cells.len()) != header_width {
-                row.join_date_and_clock();
+                row.join_cells(|day, clock| time::is_clock(clock) && time::is_day(day));
             }
         }
     }
@@ -301,7 +300,7 @@ impl<'a> Table<'a> {
         if self.rows.len() > before { Ok(()) } else { Err(missing) }
     }
 
-    fn first_cells(&self) -> String {
+    pub fn first_cells(&self) -> String {
         const MAX_SHOWN: usize = 20;
         let first = &self.rows[0];
         let cells: Vec<String> = first.cells.iter().take(MAX_SHOWN).map(|cell| format!("`{cell}`")).collect();

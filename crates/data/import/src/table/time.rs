@@ -19,7 +19,9 @@ pub(crate) const MAX_SECONDS: u64 = 100_000_000_000;
 /// Parses ISO 8601, `01.03.2026 18:30` and `2026/03/01 18:30`. Other dates with slashes have no agreed order.
 fn date(cell: &str) -> Option<Timestamp> {
     let cell = cell.strip_suffix(" UTC").unwrap_or(cell);
-    let (day, clock) = cell.split_once([' ', 'T']).unwrap_or((cell, "00:00"));
+    let (day, clock) = cell.split_once([' ', 'T', '_']).unwrap_or((cell, "00:00"));
+    // G-NetTrack, which recorded many cellular traces, writes `2026.03.01_18.30.00`.
+    let clock = if cell.contains('_') && !clock.contains(':') { &clock.replacen('.', ":", 2) } else { clock };
     let parts: Vec<&str> = day.split(['-', '/', '.']).collect();
     let [year, month, day] = match parts[..] {
         [year, month, day] if year.len() == 4 => [year, month, day],
@@ -56,7 +58,7 @@ pub(crate) fn check_unit(column: &Column<'_>, option: &str) -> Result<(), TableE
 
 /// Whether a cell has a date in any order, also one that [`time`] refuses.
 pub(crate) fn is_date(cell: &str) -> bool {
-    let day = cell.split([' ', 'T']).next().unwrap_or_default();
+    let day = cell.split([' ', 'T', '_']).next().unwrap_or_default();
     let parts = || day.split(['-', '/', '.']);
     parts().count() == 3
         && parts().all(|part| part.parse::<u16>().is_ok())
@@ -65,7 +67,7 @@ pub(crate) fn is_date(cell: &str) -> bool {
 
 /// Whether a cell has a date without a time of day.
 pub(crate) fn is_day(cell: &str) -> bool {
-    is_date(cell) && !cell.contains(':')
+    is_date(cell) && !cell.contains([':', '_'])
 }
 
 /// Whether a cell has hours and minutes.

@@ -27,8 +27,44 @@ pub enum Direction {
 pub enum LinkRate {
     /// Bits per second.
     Constant(u64),
-    /// The name of a file, and its contents once they have been read.
-    Trace(String, Option<Arc<RateTrace>>),
+    /// A file, and its contents once they have been read.
+    Trace(Box<TraceSource>, Option<Arc<RateTrace>>),
+}
+
+/// `bus.log time 1 rate 2 in Mbps`: the file of a trace, and what the rule says about its columns.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TraceSource {
+    pub file: String,
+    pub time: TraceColumn,
+    pub rate: TraceColumn,
+}
+
+/// The parts that the rule leaves out come from the file.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TraceColumn {
+    /// Its header, or its number from 1.
+    pub name: Option<String>,
+    /// A valid unit of time or rate, or [`TraceColumn::BYTES`].
+    pub unit: Option<String>,
+}
+
+impl TraceColumn {
+    /// Instead of a rate, each row has the bytes that have arrived since the row before.
+    pub const BYTES: &str = "bytes";
+}
+
+impl fmt::Display for TraceSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "\"{}\"", self.file)?;
+        for (role, column) in [("time", &self.time), ("rate", &self.rate)] {
+            if *column != TraceColumn::default() {
+                write!(f, " {role}")?;
+            }
+            column.name.iter().try_for_each(|name| write!(f, " \"{name}\""))?;
+            column.unit.iter().try_for_each(|unit| write!(f, " in {unit}"))?;
+        }
+        Ok(())
+    }
 }
 
 impl LinkRate {
@@ -46,7 +82,7 @@ impl fmt::Display for LinkRate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LinkRate::Constant(rate) => f.write_str(&exact_rate_text(*rate)),
-            LinkRate::Trace(name, _) => write!(f, "trace \"{name}\""),
+            LinkRate::Trace(source, _) => write!(f, "trace {source}"),
         }
     }
 }

@@ -15,7 +15,7 @@ pub use active::ActiveFaults;
 pub use bursts::{Bursts, BurstyLoss};
 pub use fault::{CrashMode, Fault, FaultError, LinkSet, TOLERATED_DELAY};
 pub use kind::FaultKind;
-pub use link_rate::{Direction, LinkRate, RateTrace};
+pub use link_rate::{Direction, LinkRate, RateTrace, TraceColumn, TraceSource};
 pub use node_set::NodeSet;
 pub use rate_schedule::{AccessSchedules, RateRule, RateSchedule};
 pub use table::{Effect, Row, Targets};

@@ -260,7 +260,7 @@ impl Cursor<'_> {
     /// Parses `1Mbps of {1}` or `trace lte.down`, the part after `uplink` or `downlink`.
     fn access_link(&mut self, direction: Direction) -> Parsed<Fault<NodeSelector>> {
         let rate = if self.keyword(&["trace"]) {
-            LinkRate::Trace(self.file_name()?, None)
+            LinkRate::Trace(Box::new(self.trace_source()?), None)
         } else {
             let advise = |error: SourceError| SourceError {
                 message: format!(
