@@ -3,6 +3,7 @@
 local type, tostring, tonumber, pairs, select = type, tostring, tonumber, pairs, select
 local floor = math.floor
 local identity_table = require("splay.base_core").identity_table
+local draw = require("splay.misc_core").draw
 
 ---@class splay.misc
 local M = {}
@@ -20,6 +21,25 @@ function M.random_string(n)
     out[i] = letters:sub(at, at)
   end
   return table.concat(out)
+end
+
+--- Returns a random number from a distribution, which you write as in a churn script. You can also
+--- use `normal` and `poisson`, and numbers without a unit. Times come back as seconds. Each call
+--- uses one number from this instance's `math.random`, so the run's seed decides the result.
+---
+--- `misc.draw("exponential(mean 500ms)")  --> e.g. 0.3121`
+--- `misc.draw("normal(mean 100, sd 15)")  --> e.g. 91.7`
+--- `misc.draw("poisson(mean 4)")  --> e.g. 3`
+--- `misc.draw("pareto(shape 2, scale 1m, cap 30s)")  --> 30`
+---
+--- Errors: raises an error if the text isn't a valid distribution.
+--- Since: 0.8
+---@param distribution string its name and parameters; `splay doc faults` lists them
+---@return number
+function M.draw(distribution)
+  local value, problem = draw(distribution)
+  if not value then error(problem, 2) end
+  return value
 end
 
 --- Concatenates two tables into a new array, deep-copying their elements. New programs should use

@@ -416,4 +416,26 @@ describe("misc errors", function()
   end)
 end)
 
+describe("misc.draw", function()
+  it("inverts the CDF at the next number of math.random", function()
+    math.randomseed(7)
+    local first, second, third = math.random(), math.random(), math.random()
+    math.randomseed(7)
+    assert(math.abs(misc.draw("exponential(mean 2m)") + 120 * math.log(1 - first)) < 1e-9)
+    assert(math.abs(misc.draw("quantiles(0% -1, 100% 1)") - (2 * second - 1)) < 1e-12)
+    expect(math.random()).equal(third)
+  end)
+
+  it("takes a new text with every call", function()
+    for cap = 1, 200 do
+      expect(misc.draw(("normal(mean 1000, sd 1, cap %d)"):format(cap))).equal(cap)
+    end
+  end)
+
+  it("says what is wrong with a distribution", function()
+    expect(function() misc.draw("weibull(mean 3)") end).errors("takes `shape`")
+    expect(function() misc.draw(3) end).errors("is not a distribution")
+  end)
+end)
+
 test.run()

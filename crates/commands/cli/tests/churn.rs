@@ -304,3 +304,33 @@ fn a_testbed_has_the_node_lists_and_the_duration_of_a_simulation() {
     // The controller ends the job after 5 s.
     assert!((1.9..4.9).contains(&seconds), "{seconds}");
 }
+
+/// The controller expands the first script itself. It gets the second as a trace, in which some members are never up.
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn every_engine_starts_the_same_sessions() {
+    let workspace = Workspace::with(
+        "require 'splay.base' print('up', job.position) events.run(function() events.sleep(60) end)",
+    );
+    workspace.write("open", "from 0s to 1s sessions weibull(shape 3, mean 1s)\nat 2s stop\n");
+    let model = "pareto(shape 3, scale 0.5s) downtimes lognormal(median 1s, sigma 1)";
+    workspace.write("group", &format!("from 0s to 1s sessions of b {model}\nat 2s stop\n"));
+    let script = "set -e; for churn in 'open -n 4' 'group --groups a=1,b=8'; do
+          splay churn expand $churn --seed 1 >${churn%% *}.trace
+          for command in sim run 'submit --wait'; do
+            splay $command app.lua --seed 1 --churn $churn >output
+            grep -o 'up.*' output | sort >${churn%% *}.${command% *}
+          done
+        done";
+    support::testbed::inside(&workspace, 2, script).ended(0);
+    assert!(workspace.read("group.trace").contains("never"));
+    for name in ["open", "group"] {
+        let trace = splay_model::churn::ChurnTrace::parse(&workspace.read(&format!("{name}.trace"))).unwrap();
+        let starts =
+            (1..).zip(trace.lines()).map(|(node, sessions)| format!("up\t{node}\n").repeat(sessions.len()));
+        let expected: String = starts.collect();
+        for engine in ["sim", "run", "submit"] {
+            assert_eq!(workspace.read(&format!("{name}.{engine}")), expected, "{name} on {engine}");
+        }
+    }
+}

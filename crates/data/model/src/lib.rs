@@ -7,6 +7,7 @@
 pub mod access;
 pub mod churn;
 pub mod departure;
+pub mod distribution;
 pub mod drops;
 pub mod environment;
 pub mod errno;

@@ -64,7 +64,8 @@ impl AskedChurn {
             ChurnAction::Leave(amount, _) if !is_zero(amount) => Some(false),
             _ => None,
         };
-        let replaces = rule.churn.is_some_and(|rate| !is_zero(rate.amount));
+        let replaces = matches!(rule.action, ChurnAction::Sessions(_))
+            || rule.churn.is_some_and(|rate| !is_zero(rate.amount));
         if joins.is_none() && !replaces {
             return None;
         }

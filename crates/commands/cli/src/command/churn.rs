@@ -38,6 +38,7 @@ A script has one rule per line (see docs/reference/faults.md for the full list):
   at 30s join 10
   from 5m to 10m join 50% churn 20% per 1m
   at 15m leave 5 gracefully
+  from 16m to 20m sessions weibull(shape 0.5, median 2m) downtimes exponential(mean 5m)
   at 20m stop
 Fault rules for `splay sim --faults` use the same language:
   from 60s to 90s partition {1..5} from rest
@@ -220,12 +221,13 @@ fn write_output(output: Option<&Path>, text: &str) -> Result<(), Failure> {
 }
 
 fn check(args: &CheckArgs) -> Result<(), Failure> {
-    let ExpandedChurn { trace, origin, .. } = load_with_warnings(&args.file, &args.settings)?;
+    let ExpandedChurn { trace, origin, rules, .. } = load_with_warnings(&args.file, &args.settings)?;
+    let models = churn_table::session_models(&rules);
     let text = match origin {
         Origin::Script { ordered, seed, .. } if args.ordered => format!("seed {seed}\n{ordered}"),
         Origin::Script { rules, seed, .. } => {
             let rules = if rules == 1 { "1 rule".to_owned() } else { format!("{rules} rules") };
-            format!("script of {rules}, seed {seed}: {}\n", summarize(&trace))
+            format!("script of {rules}, seed {seed}: {}\n{models}", summarize(&trace))
         }
         Origin::Trace => format!("trace: {}\n", summarize(&trace)),
     };
@@ -281,11 +283,15 @@ fn settings_options(settings: &SettingsArgs) -> Vec<String> {
 }
 
 fn stats(args: &StatsArgs) -> Result<(), Failure> {
-    let stats = args.span.statistics(&load_with_warnings(&args.file, &args.settings)?.trace)?;
+    let ExpandedChurn { trace, rules, .. } = load_with_warnings(&args.file, &args.settings)?;
+    let (stats, models) = (args.span.statistics(&trace)?, churn_table::session_models(&rules));
     let text = if args.json {
         serde_json::to_string_pretty(&stats).expect("plain data always has a JSON form") + "\n"
-    } else {
+    } else if models.is_empty() {
         churn_table::table(&stats)
+    } else {
+        let caveat = "The trace's start and end cut off long sessions, so the ones below are shorter.";
+        format!("{models}\n{caveat}\n{}", churn_table::table(&stats))
     };
     write_output(None, &text)
 }

@@ -1,10 +1,12 @@
-//! Prints the statistics of a trace as a table.
+//! Prints the statistics of a trace as a table, and those of the distributions that it was drawn from.
 
 use std::fmt::Write;
 
 use splay_model::churn::ChurnStatistics;
 use splay_model::churn::stats::Distribution;
+use splay_model::distribution::Lengths;
 use splay_model::quantity::counted;
+use splay_model::script::{ChurnAction, ChurnRule};
 
 /// Length of the bar of the interval with the greatest population.
 const BAR: usize = 30;
@@ -58,6 +60,27 @@ pub fn table(stats: &ChurnStatistics) -> String {
         );
     }
     text
+}
+
+/// Describes the steady state of each `sessions` rule, in figures that users can compare with a paper's.
+pub fn session_models(rules: &[ChurnRule]) -> String {
+    let mut text = String::new();
+    for rule in rules {
+        let ChurnAction::Sessions(model) = &rule.action else { continue };
+        let turnover = figure(60.0 * 100.0 / model.sessions.mean());
+        let _ = writeln!(text, "line {}: {turnover} % of the live nodes leave per minute", rule.span.line);
+        let _ = writeln!(text, "  sessions    {}", quantiles(&model.sessions));
+        if let Some(downtimes) = &model.downtimes {
+            let up = figure(100.0 * model.availability());
+            let _ = writeln!(text, "  downtimes   {}; a node is up {up} % of the time", quantiles(downtimes));
+        }
+    }
+    text
+}
+
+fn quantiles(lengths: &Lengths) -> String {
+    let [p10, median, p90] = [0.1, 0.5, 0.9].map(|share| figure(lengths.quantile(share)));
+    format!("p10 {p10} s, median {median} s, mean {} s, p90 {p90} s", figure(lengths.mean()))
 }
 
 fn spread(spread: Option<&Distribution>, unit: &str, factor: f64) -> String {

@@ -28,7 +28,7 @@ fn features() -> BTreeSet<String> {
         WriteErrors SlowDisk Call Twin OfKind
     ));
     features.extend(variants!(NodeSelector: All Rest Numbers Random Named Where));
-    features.extend(variants!(ChurnAction: MaxPopulation ReplacementRatio Join Leave Const Stop));
+    features.extend(variants!(ChurnAction: MaxPopulation ReplacementRatio Join Leave Const Stop Sessions));
     features.extend(variants!(CheckKind:
         Always Eventually Unreachable Reachable Global Converges History Verdict Other
     ));

@@ -238,7 +238,7 @@ impl Scenario {
         };
         self.check_testbed()?;
         if let Some(schedule) = plan.churn() {
-            let rule = "on a testbed, every node must be live at some time, and can't leave and join at the same instant";
+            let rule = "on a testbed, some node must be live at some time, and none can leave and join at the same instant";
             let trace = ChurnTrace::of_schedule(schedule)
                 .ok_or_else(|| Failure::Usage(format!("{}: {rule}", path.display())))?;
             job.churn = Some(trace.to_string());

@@ -6,12 +6,13 @@ use splay_model::script::{SourceError, without_comments};
 use crate::table::cell::{is_missing, spreadsheet_error};
 use crate::table::split::{Separator, declared_separator, is_empty_row};
 
-/// Whether a text looks like a trace rather than a script: its first word is a number.
+/// Whether a text looks like a trace rather than a script: its first word is a number, or `never`.
 pub fn is_trace(text: &str) -> bool {
     let Ok(lines) = without_comments(text) else { return false };
     let mut rows = lines.iter().filter(|line| declared_separator(line.trim_start()).is_none());
     rows.find_map(|line| line.split_whitespace().next()).is_some_and(|word| {
-        word.trim_start_matches('"').starts_with(|c: char| c.is_ascii_digit() || ".-+".contains(c))
+        let word = word.trim_start_matches('"');
+        word.starts_with("never") || word.starts_with(|c: char| c.is_ascii_digit() || ".-+".contains(c))
     })
 }
 
@@ -32,7 +33,7 @@ pub fn parse(text: &str) -> Result<ChurnTrace, SourceError> {
     // R writes names of rows in quotes, and no times.
     let is_named = |line: &str| line.trim_start().starts_with('"') && line.matches('"').count() == 2;
     if rows.clone().all(|(_, line)| is_named(line))
-        && trace.lines().iter().any(|sessions| sessions[0].end.is_some())
+        && trace.lines().iter().any(|sessions| sessions.first().is_some_and(|first| first.end.is_some()))
         && let Some((number, line)) = rows.next()
     {
         let message = "the first column has names of rows, and no times: write the table without them";

@@ -12,11 +12,11 @@ use std::collections::BinaryHeap;
 use std::time::Duration;
 
 use super::ChurnTrace;
-use super::population::{NoJoin, NoLeave, Population, PopulationRules};
+use super::population::{NoJoin, NoLeave, Population, PopulationRules, SessionPeriod};
 use super::rule_order::{OrderedRules, order_rules, priority};
 use crate::script::{
-    ChurnAction, ChurnRate, ChurnRule, LeaveMode, NodeAmount, RuleTime, Script, SourceError, SourceSpan,
-    seconds_text,
+    ChurnAction, ChurnRate, ChurnRule, LeaveMode, NodeAmount, RuleTime, Script, SessionModel, SourceError,
+    SourceSpan, seconds_text,
 };
 use crate::seed::Seeding;
 
@@ -71,6 +71,15 @@ pub struct ExpandedScript {
 
 /// Executes the churn rules of a script on a population, and returns the trace.
 pub fn expand(script: &Script, options: &ExpandOptions) -> Result<ExpandedScript, SourceError> {
+    expand_population(script, options, false)
+}
+
+/// With `is_group`, the script's maximum population is the size of a group, whose members are the only nodes.
+pub(super) fn expand_population(
+    script: &Script,
+    options: &ExpandOptions,
+    is_group: bool,
+) -> Result<ExpandedScript, SourceError> {
     if let Some((rule, name)) = script.churn.iter().find_map(|rule| Some((rule, rule.group.as_ref()?))) {
         return Err(rule.span.error(format!("the job has no group `{name}`: see --groups")));
     }
@@ -83,6 +92,7 @@ pub fn expand(script: &Script, options: &ExpandOptions) -> Result<ExpandedScript
             min_offline: options.min_offline,
             allow_creation: options.allow_creation,
             min_online: options.min_online,
+            is_group,
         },
         options.seeding.seed(seed),
     );
@@ -93,6 +103,7 @@ pub fn expand(script: &Script, options: &ExpandOptions) -> Result<ExpandedScript
         sequence: 0,
         churns: Vec::new(),
         events: 0,
+        has_replacement_ratio: false,
         warnings,
         warned_of: Vec::new(),
     };
@@ -103,7 +114,8 @@ pub fn expand(script: &Script, options: &ExpandOptions) -> Result<ExpandedScript
         run.run_task(entry)?;
     }
     let no_node = || rules.last().map(|rule| rule.span.error("no node ever starts"));
-    match run.population.trace() {
+    let has_sessions = rules.iter().any(|rule| matches!(rule.action, ChurnAction::Sessions(_)));
+    match run.population.trace(is_group && has_sessions) {
         Some(trace) => Ok(ExpandedScript { trace, seed, warnings: run.warnings }),
         None => Err(no_node().unwrap_or_else(|| SourceError::at(1, "", 0, 0, "no node ever starts"))),
     }
@@ -180,6 +192,8 @@ struct Expander<'a> {
     sequence: u64,
     churns: Vec<ChurnState<'a>>,
     events: u64,
+    /// The script has set the ratio. Until then, the nodes of a `sessions` rule return after their downtimes.
+    has_replacement_ratio: bool,
     warnings: Vec<SourceError>,
     /// Line and warning, so that a rule warns once.
     warned_of: Vec<(u32, &'static str)>,
@@ -257,7 +271,8 @@ impl<'a> Expander<'a> {
                 self.population.rules().max_population = most;
             }
             ChurnAction::ReplacementRatio(percent) => {
-                self.population.rules().replacement_ratio = percent / 100.0
+                self.population.rules().replacement_ratio = percent / 100.0;
+                self.has_replacement_ratio = true;
             }
             ChurnAction::Join(amount) => {
                 let count = self.nodes(span, amount)?;
@@ -269,8 +284,29 @@ impl<'a> Expander<'a> {
             }
             ChurnAction::Const => self.warn(span, "`const` without churn changes nothing"),
             ChurnAction::Stop(leave) => self.population.stop(now, leave),
+            ChurnAction::Sessions(ref model) => self.play_sessions(rule, model)?,
         }
         Ok(())
+    }
+
+    fn play_sessions(&mut self, rule: &ChurnRule, model: &SessionModel) -> Result<(), SourceError> {
+        if !(self.options.min_online.is_zero() && self.options.min_offline.is_zero()) {
+            return Err(rule.span.error("--min-online and --min-offline would distort these distributions"));
+        }
+        let rules = self.population.rules();
+        let period = SessionPeriod {
+            model,
+            from: rule.when.start(),
+            to: rule.when.last(),
+            new_share: if self.has_replacement_ratio && !rules.is_group {
+                rules.replacement_ratio
+            } else {
+                0.0
+            },
+            max_events: MAX_EVENTS - self.events,
+        };
+        let events = self.population.play_sessions(&period).map_err(|problem| rule.span.error(problem))?;
+        self.count_events(&rule.span, events)
     }
 
     /// Converts an amount into a number of nodes.

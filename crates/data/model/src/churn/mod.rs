@@ -17,6 +17,8 @@ mod trace;
 #[cfg(test)]
 mod properties;
 #[cfg(test)]
+mod session_tests;
+#[cfg(test)]
 mod tests;
 
 pub use expand::{ExpandOptions, ExpandedScript, expand};

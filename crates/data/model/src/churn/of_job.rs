@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::expand::DEFAULT_SEED;
+use super::expand::{DEFAULT_SEED, expand_population};
+use super::rule_order::priority;
 use super::{ChurnTrace, ExpandOptions, ExpandedScript, expand};
 use crate::groups::{Group, Groups};
 use crate::script::{ChurnAction, ChurnRule, NodeAmount, Script, SourceError};
@@ -90,19 +91,23 @@ fn named_nodes<'a>(
 
 /// Whether rules begin without nodes: a number of them joins before any leaves.
 fn starts_nodes(rules: &[ChurnRule]) -> bool {
-    let changes =
-        rules.iter().filter(|rule| matches!(rule.action, ChurnAction::Join(_) | ChurnAction::Leave(..)));
-    let first = changes.min_by_key(|rule| rule.when.start());
+    let changes = rules.iter().filter(|rule| {
+        matches!(rule.action, ChurnAction::Join(_) | ChurnAction::Leave(..) | ChurnAction::Sessions(_))
+    });
+    let first = changes.min_by_key(|rule| (rule.when.start(), priority(&rule.action)));
     first.is_some_and(|rule| matches!(rule.action, ChurnAction::Join(NodeAmount::Nodes(_))))
 }
 
 fn check_rule(rule: &ChurnRule, names_groups: bool) -> Result<(), SourceError> {
-    let problem = match (&rule.group, rule.action) {
+    let problem = match (&rule.group, &rule.action) {
         (_, ChurnAction::MaxPopulation(_) | ChurnAction::ReplacementRatio(_)) => {
             "groups keep their members, so no new node joins, and this setting does not apply"
         }
         (Some(_), _) => return Ok(()),
         (None, action) if !names_groups || matches!(action, ChurnAction::Stop(_)) => return Ok(()),
+        (None, ChurnAction::Sessions(_)) => {
+            "another rule names a group, so this one needs `sessions of GROUP`"
+        }
         (None, _) => "another rule names a group, so this one needs `of GROUP` after its amount",
     };
     Err(rule.span.error(problem))
@@ -119,7 +124,7 @@ fn expand_members(
     let settings = [ChurnAction::MaxPopulation(all), ChurnAction::ReplacementRatio(100.0)];
     let start = settings.into_iter().chain((!starts_nodes(rules)).then_some(ChurnAction::Join(all)));
     let churn = start.map(ChurnRule::at_start).chain(rules.iter().cloned()).collect();
-    let expanded = expand(&Script { churn, ..Script::default() }, options)?;
+    let expanded = expand_population(&Script { churn, ..Script::default() }, options, true)?;
     match expanded.trace.lines().len() {
         started if started == count => Ok(expanded),
         started => Err(rules[0].span.error(format!("only {started} of the {count} members are ever up"))),

@@ -1,10 +1,12 @@
 //! The nodes of a script while it is expanded: live nodes, earlier nodes, and random choices among them.
 
 mod pool;
+mod sessions;
 
 use std::time::Duration;
 
 use pool::Pool;
+pub(super) use sessions::SessionPeriod;
 
 use super::{ChurnTrace, NodeSession};
 use crate::script::LeaveMode;
@@ -23,6 +25,8 @@ pub(super) struct PopulationRules {
     pub allow_creation: bool,
     /// Shortest session of a node.
     pub min_online: Duration,
+    /// The nodes are the `max_population` members of a group.
+    pub is_group: bool,
 }
 
 /// The reason why no node can join.
@@ -144,16 +148,24 @@ impl Population {
     }
 
     fn end(&mut self, node: u32, now: Duration, leave: LeaveMode) {
+        self.end_session(node, now, leave);
+        self.offline.push(node, ended(&self.nodes[node as usize]));
+    }
+
+    fn end_session(&mut self, node: u32, now: Duration, leave: LeaveMode) {
         let sessions = &mut self.nodes[node as usize];
         match sessions.last_mut() {
             Some(session) if session.start < now => session.end = Some((now, leave)),
             _ => drop(sessions.pop()),
         }
-        self.offline.push(node, ended(&self.nodes[node as usize]));
     }
 
-    /// Returns the sessions of all nodes in the order of first starts.
-    pub fn trace(self) -> Option<ChurnTrace> {
+    /// Returns the sessions of all nodes in the order of first starts. With `keeps_places`, the nodes keep their order, and
+    /// include those that are never up.
+    pub fn trace(self, keeps_places: bool) -> Option<ChurnTrace> {
+        if keeps_places {
+            return ChurnTrace::new(self.nodes);
+        }
         let mut lines: Vec<_> = self.nodes.into_iter().filter(|sessions| !sessions.is_empty()).collect();
         lines.sort_by_key(|sessions| sessions[0].start);
         ChurnTrace::new(lines)

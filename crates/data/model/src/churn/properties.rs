@@ -82,7 +82,7 @@ proptest! {
         prop_assert_eq!(again.to_string(), script.to_string());
         prop_assert_eq!(again.seed, script.seed);
         for (a, b) in again.churn.iter().zip(&script.churn) {
-            prop_assert_eq!((a.when, a.action, a.churn), (b.when, b.action, b.churn));
+            prop_assert_eq!((a.when, &a.action, a.churn), (b.when, &b.action, b.churn));
         }
     }
 

@@ -82,7 +82,26 @@ pub fn order_rules(script: &Script, options: &ExpandOptions) -> Result<OrderedRu
     if options.latest_wins {
         rules = latest_wins(rules);
     }
+    check_sessions_are_alone(&rules)?;
     Ok(OrderedRules { rules, warnings })
+}
+
+/// A rule that added or removed nodes during a `sessions` rule would change the lengths that the script asks for.
+fn check_sessions_are_alone(rules: &[ChurnRule]) -> Result<(), SourceError> {
+    for sessions in rules.iter().filter(|rule| matches!(rule.action, ChurnAction::Sessions(_))) {
+        let overlaps = |other: &&ChurnRule| {
+            let is_during =
+                other.when.start() < sessions.when.last() && other.when.last() > sessions.when.start();
+            is_during && other.group == sessions.group && !std::ptr::eq(*other, sessions)
+        };
+        if let Some(other) = rules.iter().find(overlaps) {
+            return Err(other.span.error(format!(
+                "this overlaps the sessions in line {}; end them before this rule, or start them after it",
+                sessions.span.line
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Order of the actions at one instant, lowest first.
@@ -90,7 +109,7 @@ pub(super) fn priority(action: &ChurnAction) -> u8 {
     match action {
         ChurnAction::MaxPopulation(_) | ChurnAction::ReplacementRatio(_) => 0,
         ChurnAction::Join(_) | ChurnAction::Leave(..) => 1,
-        ChurnAction::Const => 2,
+        ChurnAction::Const | ChurnAction::Sessions(_) => 2,
         ChurnAction::Stop(_) => 3,
     }
 }

@@ -192,7 +192,7 @@ impl NodeFigures {
                     }
                 }
             }
-            let known = until.saturating_sub(sessions[0].start);
+            let known = sessions.first().map_or(until, |first| until.saturating_sub(first.start));
             if !known.is_zero() {
                 nodes.availability.push(there.as_secs_f64() / known.as_secs_f64());
             }

@@ -93,7 +93,7 @@ fn script_of_the_figure() {
 fn all_spellings() {
     let rule = |text: &str| {
         let rule = parsed(text).churn.remove(0);
-        (rule.when, rule.action, rule.churn)
+        (rule.when, rule.action.clone(), rule.churn)
     };
     let nodes = |n: f64| NodeAmount::Nodes(n);
     let at = |text: &str| match rule(&format!("at {text} stop")).0 {
@@ -178,7 +178,7 @@ fn mistakes_are_shown_where_they_are() {
             "at 5m jion 10",
             1,
             7,
-            "expected `set`, `join`, `leave`, `const`, `stop` or a fault such as `crash`, found `jion`",
+            "expected `set`, `join`, `leave`, `const`, `sessions`, `stop` or a fault such as `crash`, found `jion`",
         ),
         ("at 5 join 10", 1, 4, "a time needs a unit"),
         ("at 5m join", 1, 11, "expected an amount such as 10 or 50% here"),

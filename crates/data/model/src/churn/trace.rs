@@ -1,5 +1,6 @@
 //! Traces: the sessions of each node. A line belongs to one node and has its start and stop times in seconds,
-//! in turn. `g` after a stop time means that the node leaves gracefully. Spaces separate the times.
+//! in turn. `g` after a stop time means that the node leaves gracefully. Spaces separate the times. A node that
+//! is never up has the word `never` instead.
 //!
 //! At one instant, stops come before starts. A node is up or down for at least 1 µs.
 
@@ -8,6 +9,8 @@ use std::time::Duration;
 
 use super::{ChurnSchedule, NodeAction};
 use crate::script::{LeaveMode, MAX_TIME, SourceError, seconds_text, without_comments};
+
+const NEVER: &str = "never";
 
 /// A period in which a node is live.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,7 +21,7 @@ pub struct NodeSession {
     pub end: Option<(Duration, LeaveMode)>,
 }
 
-/// The sessions of each node. There is at least one node, each has at least one session, and the times of a
+/// The sessions of each node. There is at least one session, and the times of a
 /// node increase strictly, in whole microseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChurnTrace {
@@ -37,14 +40,13 @@ impl ChurnTrace {
                 previous = Some(at);
                 fine
             };
-            !sessions.is_empty()
-                && sessions.iter().all(|session| {
-                    let fine = !over && later(session.start);
-                    over = session.end.is_none();
-                    fine && session.end.is_none_or(|(at, _)| later(at))
-                })
+            sessions.iter().all(|session| {
+                let fine = !over && later(session.start);
+                over = session.end.is_none();
+                fine && session.end.is_none_or(|(at, _)| later(at))
+            })
         };
-        let fits = !lines.is_empty() && u32::try_from(lines.len()).is_ok();
+        let fits = !lines.iter().all(Vec::is_empty) && u32::try_from(lines.len()).is_ok();
         (fits && lines.iter().all(proper)).then_some(ChurnTrace { lines })
     }
 
@@ -71,19 +73,20 @@ impl ChurnTrace {
     pub fn parse_with(text: &str, split: impl Fn(&str) -> Vec<&str>) -> Result<ChurnTrace, SourceError> {
         let mut lines = Vec::new();
         for ((number, original), line) in (1..).zip(text.lines()).zip(&without_comments(text)?) {
-            let sessions = parse_line(number, original, line, split(line))?;
-            if !sessions.is_empty() {
-                lines.push(sessions);
+            match split(line) {
+                words if words.is_empty() => {}
+                words if words == [NEVER] => lines.push(Vec::new()),
+                words => lines.push(parse_line(number, original, line, words)?),
             }
         }
-        if lines.is_empty() {
+        if lines.iter().all(Vec::is_empty) {
             let (number, text) = (1..).zip(text.lines()).last().unwrap_or((1, ""));
             return Err(SourceError::at(
                 number,
                 text,
                 text.len(),
                 text.len(),
-                "a trace needs at least one node",
+                "a trace needs at least one node that starts",
             ));
         }
         Ok(ChurnTrace { lines })
@@ -123,6 +126,9 @@ impl ChurnTrace {
 impl fmt::Display for ChurnTrace {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for sessions in &self.lines {
+            if sessions.is_empty() {
+                f.write_str(NEVER)?;
+            }
             for (index, session) in sessions.iter().enumerate() {
                 let space = if index == 0 { "" } else { " " };
                 write!(f, "{space}{}", seconds_text(session.start))?;

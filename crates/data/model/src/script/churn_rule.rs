@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::names::quoted;
 use super::{NodeAmount, RuleTime, SourceSpan, seconds_text};
+use crate::distribution::Lengths;
 
 /// A line of a script that changes the population.
 #[derive(Debug, Clone, PartialEq)]
@@ -22,7 +23,7 @@ pub struct ChurnRule {
 }
 
 /// A change of the population.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum ChurnAction {
     /// `set max population`: bound of the live nodes at any time.
     MaxPopulation(NodeAmount),
@@ -36,6 +37,24 @@ pub enum ChurnAction {
     Const,
     /// `stop`: all nodes stop.
     Stop(LeaveMode),
+    /// `sessions`: nodes stay for random lengths of time.
+    Sessions(Box<SessionModel>),
+}
+
+/// `sessions weibull(shape 0.5, median 1h) downtimes exponential(mean 2h)`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct SessionModel {
+    pub sessions: Lengths,
+    /// `None`: a new node immediately replaces each one that leaves.
+    pub downtimes: Option<Lengths>,
+    pub leave: LeaveMode,
+}
+
+impl SessionModel {
+    /// The share of the nodes that are up in the steady state.
+    pub fn availability(&self) -> f64 {
+        self.sessions.mean() / (self.sessions.mean() + self.downtimes.as_ref().map_or(0.0, Lengths::mean))
+    }
 }
 
 /// `churn 50% per 10m`: as many nodes leave as join.
@@ -92,6 +111,11 @@ impl fmt::Display for ChurnRule {
             ChurnAction::Leave(amount, leave) => write!(f, "leave {amount}{of}{}", leave.suffix()),
             ChurnAction::Const => f.write_str("const"),
             ChurnAction::Stop(leave) => write!(f, "stop{}", leave.suffix()),
+            ChurnAction::Sessions(ref model) => {
+                write!(f, "sessions{of} {}", model.sessions)?;
+                model.downtimes.iter().try_for_each(|lengths| write!(f, " downtimes {lengths}"))?;
+                f.write_str(model.leave.suffix())
+            }
         }?;
         let Some(ChurnRate { amount, per, leave }) = self.churn else { return Ok(()) };
         write!(f, " churn {amount}{of}")?;

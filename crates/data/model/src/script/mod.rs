@@ -17,7 +17,7 @@ use std::fmt;
 use std::time::Duration;
 
 pub use self::core::Core;
-pub use churn_rule::{ChurnAction, ChurnRate, ChurnRule, LeaveMode};
+pub use churn_rule::{ChurnAction, ChurnRate, ChurnRule, LeaveMode, SessionModel};
 pub use fault_rule::{FaultRule, NodeGroup, Repeat};
 pub use selector::{NodeAmount, NodeSelector};
 pub use source::without_comments;

@@ -6,8 +6,10 @@ use super::cursor::{Cursor, Parsed};
 use super::parse_faults::EXPECTED;
 use super::source::without_comments;
 use super::{
-    ChurnAction, ChurnRate, ChurnRule, LeaveMode, NodeAmount, RuleTime, Script, SourceError, SourceSpan,
+    ChurnAction, ChurnRate, ChurnRule, LeaveMode, NodeAmount, RuleTime, Script, SessionModel, SourceError,
+    SourceSpan,
 };
+use crate::distribution::Lengths;
 
 /// Parses a script.
 pub(super) fn script(text: &str) -> Result<Script, SourceError> {
@@ -47,7 +49,7 @@ pub(super) fn script(text: &str) -> Result<Script, SourceError> {
         let line = text.lines().last().unwrap_or("");
         return Err(SourceError::at(last, line, line.len(), line.len(), "a script needs at least one rule"));
     }
-    script.read_traces(|name| Ok::<_, SourceError>(traces.remove(name)))?;
+    script.read_traces(|source| Ok::<_, SourceError>(traces.remove(source)))?;
     Ok(script)
 }
 
@@ -88,7 +90,12 @@ impl Cursor<'_> {
         let mut group = None;
         let action = self.action(&mut group)?;
         let to = self.at;
-        let churn = if self.keyword(&["churn"]) { Some(self.churn(&mut group)?) } else { None };
+        let has_sessions = matches!(action, ChurnAction::Sessions(_));
+        if has_sessions && matches!(when, RuleTime::At(_)) {
+            return Err(self.error(from, "`sessions` needs a period (`from ... to ...`), not an instant"));
+        }
+        let churn =
+            if !has_sessions && self.keyword(&["churn"]) { Some(self.churn(&mut group)?) } else { None };
         let span = SourceSpan { line: self.number, text: self.original.to_owned(), from, to };
         Ok(ChurnRule { when, action, churn, group, span })
     }
@@ -124,9 +131,22 @@ impl Cursor<'_> {
             Ok(ChurnAction::Const)
         } else if self.keyword(&["end", "stop"]) {
             Ok(ChurnAction::Stop(self.manner()))
+        } else if self.keyword(&["sessions"]) {
+            *group = self.of_group()?;
+            let sessions = self.lengths()?;
+            let downtimes = if self.keyword(&["downtimes"]) { Some(self.lengths()?) } else { None };
+            Ok(ChurnAction::Sessions(Box::new(SessionModel { sessions, downtimes, leave: self.manner() })))
         } else {
             Err(self.unexpected(EXPECTED))
         }
+    }
+
+    fn lengths(&mut self) -> Parsed<Lengths> {
+        let (begin, rest) = (self.at, self.rest());
+        let end =
+            rest.find(')').ok_or_else(|| self.unexpected("a distribution such as `exponential(mean 1h)`"))?;
+        self.at += end + 1;
+        rest[..=end].parse().map_err(|problem: String| self.error(begin, problem))
     }
 
     fn setting(&mut self) -> Parsed<ChurnAction> {

@@ -537,7 +537,7 @@ fn unfit_for_step(rule: &FaultRule) -> Option<&'static str> {
 }
 
 /// First words of rules, for messages.
-pub const EXPECTED: &str = "`set`, `join`, `leave`, `const`, `stop` or a fault such as `crash`";
+pub const EXPECTED: &str = "`set`, `join`, `leave`, `const`, `sessions`, `stop` or a fault such as `crash`";
 
 /// Checks that each group is defined once, and that rules name defined groups.
 pub fn check_names(groups: &[NodeGroup], rules: &[FaultRule]) -> Result<(), SourceError> {
