@@ -213,6 +213,20 @@ fn losses_come_in_bursts_of_the_given_length() {
     assert!(refused.err.contains("--loss-burst: bursts of 2 can lose at most 66.6%"), "{}", refused.err);
 }
 
+/// Two losses of 30% leave 49% of the packets. With a shared state, about 66% arrived.
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn equal_bursty_losses_add_up() {
+    let workspace = Workspace::with(FEED);
+    let rule = |node| format!("at 0s loss 30% in bursts of 4 of {{{node}}}\n");
+    workspace.write("one", &rule(1));
+    workspace.write("two", &(rule(1) + &rule(2)));
+    for options in ["sim --faults two", "sim --faults one --loss 30% --loss-burst 4", "run --faults two"] {
+        let arrived = splay(&workspace, &format!("{options} app.lua -n 2 --for 3s -- 2000 0.0002")).lines().len();
+        assert!((820..1140).contains(&arrived), "{options}: {arrived}");
+    }
+}
+
 #[test]
 fn a_power_failure_empties_the_uplink() {
     let workspace = Workspace::with(FEED);

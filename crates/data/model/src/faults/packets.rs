@@ -43,13 +43,16 @@ pub fn loss<'a>(faults: impl IntoIterator<Item = &'a Fault> + Clone, way: (u32, 
     })
 }
 
-/// The bursty losses that a packet meets.
+/// The bursty losses that a packet with this datagram meets, each with the kind of message that it's limited to, if any.
 pub fn bursts<'a>(
     faults: impl IntoIterator<Item = &'a Fault>,
     (from, to): (u32, u32),
-) -> impl Iterator<Item = BurstyLoss> {
-    faults.into_iter().filter_map(move |fault| match fault {
-        Fault::BurstyLoss(between, loss) if between.covers(from, to) => Some(*loss),
+    datagram: &[u8],
+) -> impl Iterator<Item = (BurstyLoss, &'a str)> {
+    faults.into_iter().filter_map(move |fault| match applying([fault], datagram).next()? {
+        Fault::BurstyLoss(between, loss) if between.covers(from, to) => {
+            Some((*loss, if let Fault::OfKind(_, kind) = fault { kind.as_str() } else { "" }))
+        }
         _ => None,
     })
 }

@@ -214,24 +214,24 @@ impl NetworkModel {
     /// Whether a fault can drop a packet from one host to the other.
     pub(crate) fn is_losing(&self, from: Owner, to: Owner, datagram: &[u8]) -> bool {
         packets::loss(self.applying(from, to, datagram), nodes(from, to)) > 0.0
-            || packets::bursts(self.applying(from, to, datagram), nodes(from, to)).next().is_some()
+            || self.meets_bursty_rule(nodes(from, to), datagram)
     }
 
     /// Whether segments from one host to the other are lost in bursts.
     pub(crate) fn has_bursts(&self, from: Owner, to: Owner) -> bool {
-        self.config.bursts.is_some()
-            || packets::bursts(self.applying(from, to, &[]), nodes(from, to)).next().is_some()
+        self.config.bursts.is_some() || self.meets_bursty_rule(nodes(from, to), &[])
+    }
+
+    fn meets_bursty_rule(&self, way: (u32, u32), datagram: &[u8]) -> bool {
+        packets::bursts(self.faults.of_pair(way), way, datagram).next().is_some()
     }
 
     /// Sends a packet through the bursty losses of its path, and returns whether it's lost.
     pub(crate) fn loses_in_burst(&mut self, from: Owner, to: Owner, datagram: &[u8]) -> bool {
-        let applying = packets::applying(self.faults.of_pair(nodes(from, to)), datagram);
-        let of_faults = packets::bursts(applying, nodes(from, to));
-        self.bursts.loses(
-            self.config.bursts.into_iter().chain(of_faults),
-            nodes(from, to),
-            fragments(datagram.len()),
-        )
+        let way = nodes(from, to);
+        let of_options = self.config.bursts.map(|loss| (loss, ""));
+        let of_faults = packets::bursts(self.faults.of_pair(way), way, datagram);
+        self.bursts.loses(of_options.into_iter().chain(of_faults), way, fragments(datagram.len()))
     }
 
     /// Probability that a packet is lost, apart from bursts.

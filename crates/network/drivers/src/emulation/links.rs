@@ -102,14 +102,14 @@ impl Parcel {
 }
 
 fn loses_in_burst(bursts: &mut Bursts, faults: &[Fault], ends: (u32, u32), datagram: &[u8]) -> bool {
-    bursts.loses(packets::bursts(packets::applying(faults, datagram), ends), ends, fragments(datagram.len()))
+    bursts.loses(packets::bursts(faults, ends, datagram), ends, fragments(datagram.len()))
 }
 
 impl EmulatedNetwork {
     /// Sends a packet through the bursty losses of a way without limited links, and returns whether it's lost.
     pub(super) fn loses_in_burst(&self, faults: &[Fault], way: &Way, datagram: &[u8]) -> bool {
         way.latency.is_some()
-            && packets::bursts(packets::applying(faults, datagram), way.ends).next().is_some()
+            && packets::bursts(faults, way.ends, datagram).next().is_some()
             && loses_in_burst(&mut self.links().bursts, faults, way.ends, datagram)
     }
 }
