@@ -6,9 +6,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_drivers::driver::{Driver, Family, Owner, OwnerLimits, SocketId, Transport, WatchMode};
+use splay_drivers::driver::{
+    Driver, Family, Owner, OwnerLimits, SocketId, SocketOption, Transport, WatchMode,
+};
 use splay_drivers::emulation::{EmulatedDriver, EmulatedNetwork, JobTraffic};
 use splay_model::Node;
+use splay_model::faults::{Fault, LinkSet};
 use splay_model::queues::Queues;
 use splay_model::seed::{Seed, SplitMix64};
 use splay_model::topology::Topology;
@@ -23,9 +26,14 @@ fn address(node: u32) -> SocketAddr {
 
 /// A star whose spokes have random latencies and rates.
 fn star(random: &mut SplitMix64) -> Arc<Topology> {
+    star_of(|| (1_000 + random.below(20_000), 2 + random.below(40)))
+}
+
+/// `spoke` returns a rate in kbit/s, or 0 for no limit, and a latency in milliseconds.
+fn star_of(mut spoke: impl FnMut() -> (u32, u32)) -> Arc<Topology> {
     let (mut vertices, mut edges) = (r#"<vertex int_idx="0" role="gateway"/>"#.to_owned(), String::new());
     for node in 1..=NODES {
-        let (kbps, delay) = (1_000 + random.below(20_000), 2 + random.below(40));
+        let (kbps, delay) = spoke();
         vertices += &format!(r#"<vertex int_idx="{node}" role="virtnode" int_vn="{node}"/>"#);
         edges += &format!(
             r#"<edge int_idx="{node}" int_src="{node}" int_dst="0" dbl_kbps="{kbps}" int_delayms="{delay}"/>"#
@@ -41,22 +49,35 @@ fn star(random: &mut SplitMix64) -> Arc<Topology> {
 
 /// The simulation, the emulation in one process, and that of a testbed.
 fn engines(topology: &Arc<Topology>, queues: Queues) -> [Box<dyn Driver>; 3] {
+    engines_with(topology, queues, Seed::new(1), None)
+}
+
+fn engines_with(
+    topology: &Arc<Topology>,
+    queues: Queues,
+    seed: Seed,
+    fault: Option<&Fault>,
+) -> [Box<dyn Driver>; 3] {
     let simulated = |model| {
         let config = NetworkConfig { model, latency: Duration::ZERO, ..NetworkConfig::default() };
-        let mut driver = VirtualDriver::new(Seed::new(1), &config);
+        let mut driver = VirtualDriver::new(seed, &config);
         (0..=NODES).for_each(|node| driver.set_home(Owner(node), address(node).ip()));
+        if let Some(fault) = fault.filter(|_| config.model.is_some()) {
+            driver.network_mut().begin_fault(fault.clone()).unwrap();
+        }
         Box::new(driver)
     };
     let emulated = |adapt: fn(EmulatedNetwork) -> EmulatedNetwork| {
         let nodes = Vec::from_iter(
             (0..NODES).map(address).map(|at| Node { ip: at.ip().to_string(), port: at.port() }),
         );
-        let network = EmulatedNetwork::new(topology.clone(), &nodes, 1, (0..NODES).collect(), Seed::new(1));
+        let network = EmulatedNetwork::new(topology.clone(), &nodes, 1, (0..NODES).collect(), seed);
         let traffic = JobTraffic::new(0, 0, Some(adapt(network.with_queues(queues))));
         let mut driver = EmulatedDriver::new(simulated(None), Arc::new(traffic));
         (0..NODES).for_each(|node| {
             driver.register_owner(Owner(node), &OwnerLimits { position: node + 1, ..OwnerLimits::default() })
         });
+        fault.into_iter().for_each(|fault| driver.begin_fault(fault));
         Box::new(driver)
     };
     let plain = ModelConfig::new(DelaySource::Topology(topology.clone()));
@@ -165,6 +186,58 @@ fn the_engines_agree() {
             if (0..).zip(times.iter().zip(&simulated)).any(is_wrong) {
                 misses.push(format!("seed {seed}, {engine}: {times:.3?} instead of {simulated:.3?}"));
             }
+        }
+    }
+    assert!(misses.is_empty(), "{misses:#?}");
+}
+
+/// Returns the seconds that a few messages take, each after the answer to the one before. They're written in pieces of 10 kB,
+/// and the program needs the time `lag` for each call.
+fn converse(driver: &mut dyn Driver, bytes: usize, is_upload: bool, lag: Duration) -> f64 {
+    let listener = bound(driver, 0, Transport::Tcp);
+    let client = dial(driver, 1, 0);
+    let ends = [client, driver.accept(listener).unwrap().0];
+    for end in ends {
+        driver.set_option(end, &SocketOption::NoDelay(true)).unwrap();
+        driver.watch(end, WatchMode::Edge).unwrap();
+    }
+    let [from, to] = if is_upload { ends } else { [ends[1], ends[0]] };
+    let (start, mut buffer) = (driver.now(), vec![0; 1 << 16]);
+    for (from, to, bytes) in [(from, to, bytes), (to, from, 1)].repeat(6) {
+        let (mut sent, mut received) = (0, 0);
+        while received < bytes {
+            let before = sent + received;
+            sent += driver.send(from, &buffer[..(bytes - sent).min(10_000)]).unwrap_or(0);
+            received += driver.recv(to, &mut buffer).unwrap_or(0);
+            if sent + received == before {
+                driver.poll(Some(driver.now() + Duration::from_millis(1)), &mut Vec::new()).unwrap();
+            }
+            let until = driver.now() + lag;
+            while driver.now() < until {
+                driver.poll(Some(until), &mut Vec::new()).unwrap();
+            }
+        }
+    }
+    (driver.now() - start).as_secs_f64()
+}
+
+/// A simulated program takes no time, and a real one does. Runs differ widely, so this compares the means of many.
+#[test]
+#[ignore = "full tier: slow"]
+fn jitter_slows_large_writes_equally_on_every_engine() {
+    let jitter = Fault::Jitter(LinkSet::all(), Duration::from_millis(10));
+    let mut misses = Vec::new();
+    for kbps in [0, 100_000] {
+        let topology = star_of(|| (kbps, 20));
+        let mut sums = [0.0; 3];
+        for seed in 0..100 {
+            let drivers = engines_with(&topology, Queues::default(), Seed::new(seed), Some(&jitter));
+            for ((mut driver, sum), lag) in drivers.into_iter().zip(&mut sums).zip([0, 30, 30]) {
+                *sum += converse(&mut *driver, 200_000, seed % 2 == 0, Duration::from_micros(lag));
+            }
+        }
+        if sums.iter().any(|sum| (sum / sums[0] - 1.0).abs() > 0.05) {
+            misses.push(format!("{kbps} kbit/s: {sums:.1?} s"));
         }
     }
     assert!(misses.is_empty(), "{misses:#?}");

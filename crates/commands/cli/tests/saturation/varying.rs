@@ -135,19 +135,6 @@ fn real_engines_follow_them_too() {
 }
 
 #[test]
-#[ignore = "full tier: runs in real time"]
-fn a_testbed_warns_that_jitter_slows_a_large_transfer() {
-    let workspace = Workspace::with(DOWNLOAD);
-    for (fault, warns) in [("jitter 10ms", true), ("delay 10ms", false)] {
-        let command = format!(
-            "splay submit app.lua -n 2 --latency 40ms --faults 'at 0s {fault}' --for 9s --wait --runs runs"
-        );
-        let outcome = inside(&workspace, 2, &command).ended(0);
-        assert_eq!((outcome.err + &outcome.out).contains("random delays can slow"), warns, "{fault}");
-    }
-}
-
-#[test]
 fn traces_and_bursts_are_factors_of_experiments() {
     let workspace = with_schedules();
     let file =
@@ -222,7 +209,8 @@ fn equal_bursty_losses_add_up() {
     workspace.write("one", &rule(1));
     workspace.write("two", &(rule(1) + &rule(2)));
     for options in ["sim --faults two", "sim --faults one --loss 30% --loss-burst 4", "run --faults two"] {
-        let arrived = splay(&workspace, &format!("{options} app.lua -n 2 --for 3s -- 2000 0.0002")).lines().len();
+        let arrived =
+            splay(&workspace, &format!("{options} app.lua -n 2 --for 3s -- 2000 0.0002")).lines().len();
         assert!((820..1140).contains(&arrived), "{options}: {arrived}");
     }
 }

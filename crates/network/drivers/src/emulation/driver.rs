@@ -227,11 +227,7 @@ impl Driver for EmulatedDriver {
 
     fn warnings(&self) -> Vec<&'static str> {
         let network = self.traffic.emulation().filter(|_| self.uses_links);
-        let mut warnings = network.map_or(Vec::new(), |network| network.links().warnings());
-        warnings.extend(self.has_jittered_streams.then_some(
-            "on real sockets, a fault with random delays can slow large TCP transfers down more than in `splay sim`",
-        ));
-        warnings
+        network.map_or(Vec::new(), |network| network.links().warnings())
     }
 
     fn pause(&mut self, owner: Owner, until: Duration) {

@@ -136,8 +136,6 @@ pub struct EmulatedDriver {
     paths: FxHashMap<((u32, u32), Portion), DatagramPath>,
     /// One of these paths has limited links.
     uses_links: bool,
-    /// A large transfer has met random delays.
-    has_jittered_streams: bool,
     /// The number by which the links know this worker.
     worker: usize,
     drops: Drops,
@@ -176,7 +174,6 @@ impl EmulatedDriver {
         EmulatedDriver {
             inner,
             uses_links: false,
-            has_jittered_streams: false,
             worker: traffic.emulation().map_or(0, |network| network.links().add_worker()),
             drops: Drops::default(),
             traffic,
@@ -418,7 +415,6 @@ impl EmulatedDriver {
                     scratch,
                     now,
                 });
-                self.has_jittered_streams |= stream.is_slowed_by_jitter(&self.faults);
                 if entry.listener.is_some() && stream.dial == DialState::Failed {
                     return self.close_inner(socket, Some(entry));
                 }

@@ -9,6 +9,7 @@ mod tunnel;
 
 use std::io::{self, ErrorKind};
 use std::net::{Shutdown, SocketAddr};
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -25,6 +26,10 @@ use super::way::Way;
 use super::{code, nanos, os, would_block};
 use crate::driver::{Driver, OptionName, SocketId, SocketOption, WatchMode};
 use tunnel::Tunnel;
+
+/// A simulated program writes all pieces of a large message at one instant, but a real one needs some time for them. If each piece
+/// drew its own random delay, the message would wait for the slowest, so calls within this time count as simultaneous.
+const INSTANT: Duration = Duration::from_millis(2);
 
 /// Progress of a connection attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,6 +66,8 @@ struct Route<'a> {
     network: &'a EmulatedNetwork,
     faults: &'a [Fault],
     server: Options,
+    /// The real time, which is later than the model's events if the worker is behind.
+    now: Nanos,
 }
 
 impl tcp::Path for Route<'_> {
@@ -92,6 +99,10 @@ impl tcp::Path for Route<'_> {
         way.latency.map_or(0, |latency| {
             nanos(Luck::draw(luck, random, |random| packet_latency(latency, self.faults, way.ends, random)))
         })
+    }
+
+    fn instant(&self, _now: Nanos) -> RangeInclusive<Nanos> {
+        self.now.saturating_sub(nanos(INSTANT))..=self.now
     }
 
     fn admit(&mut self, step: Handshake) -> Admission {
@@ -186,21 +197,6 @@ impl EmulatedStream {
     /// Positions of the dialling and of the accepting instance.
     pub(super) fn positions(&self) -> [u32; 2] {
         self.directions.ways[Client as usize].ends.into()
-    }
-
-    /// Whether it has carried more than one call usually writes, while one of these faults varies its delays.
-    pub(super) fn is_slowed_by_jitter(&self, faults: &[Fault]) -> bool {
-        const LARGE_BYTES: u64 = 64 << 10;
-        let [here, there] = self.positions();
-        let varies = |fault: &Fault| match fault {
-            Fault::Delay(_, least, most) if least == most => false,
-            Fault::Jitter(links, _) | Fault::Delay(links, ..) | Fault::Reorder(links, ..) => {
-                here != there && (links.covers(here, there) || links.covers(there, here))
-            }
-            _ => false,
-        };
-        faults.iter().any(varies)
-            && Side::BOTH.iter().any(|side| self.connection.written(*side) > LARGE_BYTES)
     }
 
     pub(super) fn is_dialling(&self) -> bool {
@@ -382,7 +378,8 @@ impl EmulatedStream {
 
     fn with_route<'a>(&'a mut self, around: &'a Surroundings<'_>) -> (&'a mut Connection, Route<'a>) {
         let (Surroundings { tag, network, faults, .. }, server) = (around, *self.connection.options(Server));
-        (&mut self.connection, Route { directions: &mut self.directions, tag, network, faults, server })
+        let now = nanos(around.now);
+        (&mut self.connection, Route { directions: &mut self.directions, tag, network, faults, server, now })
     }
 
     /// The options of the accepting end. They are unknown if it is on another machine, but protocols usually turn

@@ -332,7 +332,7 @@ impl Connection {
         };
         let Some((_, segment)) = wire.flying.pop_front() else { return };
         release_if_empty(&mut wire.flying);
-        back.heard = Some((self.now, segment.train));
+        back.heard = Some((*path.instant(self.now).end(), segment.train));
         if let Some(remote) = self.remote.as_mut().filter(|remote| remote.side != from) {
             return remote.export(&segment, bytes);
         }

@@ -48,7 +48,7 @@ mod slow_start;
 mod wire;
 
 use std::num::NonZeroU64;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
 
 use splay_model::seed::SplitMix64;
@@ -225,6 +225,12 @@ pub trait Path {
 
     /// Decides about a packet of the handshake at the server.
     fn admit(&mut self, step: Handshake) -> Admission;
+
+    /// The times that count as the same instant as an event at `now`. Segments that are sent at one instant share their luck.
+    #[inline]
+    fn instant(&self, now: Nanos) -> RangeInclusive<Nanos> {
+        now..=now
+    }
 
     /// Whether a fault holds back what the program of an end sends.
     fn is_paused(&self, _side: Side) -> bool {

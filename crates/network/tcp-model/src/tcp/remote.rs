@@ -7,6 +7,9 @@
 //! A frame has ten big-endian 64-bit numbers, followed by the stream's bytes up to the end of its segment, unless earlier frames
 //! have carried them. The numbers are the kind, the four fields of [`Part`], the four of [`Acknowledgement`], and the time of
 //! sending. A frame of the kind [`DROPPED`] tells the sender's scoreboard that the receiver's downlink has dropped a part.
+//!
+//! If its second number isn't zero, that frame instead announces the [train](super::wire) of the segments that follow, so that
+//! their acknowledgements share one delay. Releases up to 0.7.0 take it for the loss of part 0, which they ignore.
 
 use super::connection::Connection;
 use super::segment::{Acknowledgement, Kind, Part, Segment};
@@ -35,11 +38,17 @@ pub(super) struct RemoteEnd {
     /// The last offset that the remote end has acknowledged.
     acknowledged: u64,
     has_ended: bool,
+    /// The last train that each process has announced.
+    exported_train: Option<u32>,
+    imported_train: Option<u32>,
 }
 
 impl RemoteEnd {
     /// Encodes a segment. `unsent` has the bytes of the stream that no frame has carried yet.
     pub(super) fn export(&mut self, segment: &Segment, unsent: &mut ByteQueue) {
+        if self.exported_train.replace(segment.train) != Some(segment.train) {
+            self.write([DROPPED, u64::from(segment.train) + 1, 0, 0, 0, 0, 0, 0, 0, 0]);
+        }
         let kind = KINDS.iter().position(|kind| *kind == segment.kind).expect("all kinds are listed") as u64;
         let Part { start, length, is_last, number } = segment.part;
         let Acknowledgement { next, window_end, seen, echo } = segment.acknowledgement;
@@ -73,8 +82,17 @@ impl Connection {
     /// Leaves one end of a new connection to another process.
     pub fn make_remote(&mut self, side: Side) {
         let (output, input) = (Vec::new(), Vec::new());
-        let end =
-            RemoteEnd { side, output, input, exported: 0, imported: 0, acknowledged: 0, has_ended: false };
+        let end = RemoteEnd {
+            side,
+            output,
+            input,
+            exported: 0,
+            imported: 0,
+            acknowledged: 0,
+            has_ended: false,
+            exported_train: None,
+            imported_train: None,
+        };
         self.remote = Some(Box::new(end));
     }
 
@@ -103,7 +121,10 @@ impl Connection {
             let [kind, start, length, is_last, number, next, window_end, seen, echo, sent_at]: Header =
                 std::array::from_fn(|index| u64::from_be_bytes(header.as_chunks().0[index]));
             if kind == DROPPED {
-                near.end.sender.scoreboard.mark_dropped(number);
+                match start.checked_sub(1) {
+                    Some(train) => remote.imported_train = Some(train as u32),
+                    None => near.end.sender.scoreboard.mark_dropped(number),
+                }
                 rest = body;
                 continue;
             }
@@ -123,7 +144,11 @@ impl Connection {
             remote.has_ended |= is_last;
             let part = Part { start, length: length as u32, is_last, number };
             let acknowledgement = Acknowledgement { next, window_end, seen, echo };
-            far.wire.send(now, Segment { kind, part, acknowledgement, sent_at, train: 0 }, path);
+            let segment = Segment { kind, part, acknowledgement, sent_at, train: 0 };
+            match remote.imported_train {
+                Some(train) => far.wire.forward(now, Segment { train, ..segment }, path),
+                None => far.wire.send(now, segment, path),
+            }
         }
         remote.input = rest.to_vec();
         Ok(())

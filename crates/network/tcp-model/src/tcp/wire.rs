@@ -6,6 +6,7 @@
 //! although the links spread it out.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 
 use super::segment::Segment;
 use super::{Luck, Nanos, Path, Side};
@@ -14,6 +15,7 @@ use crate::release_if_empty;
 #[derive(Debug, Default)]
 struct Train {
     number: u32,
+    begun_at: Nanos,
     /// When its latest segment was sent.
     sent_at: Option<Nanos>,
     /// The train that it answers.
@@ -59,7 +61,13 @@ impl Wire {
     }
 
     pub(super) fn send(&mut self, now: Nanos, mut segment: Segment, path: &mut impl Path) {
-        segment.train = self.join_train(now);
+        segment.train = self.join_train(now, path.instant(now));
+        self.forward(now, segment, path);
+    }
+
+    /// Sends a segment that already belongs to a train.
+    #[inline]
+    pub(super) fn forward(&mut self, now: Nanos, segment: Segment, path: &mut impl Path) {
         if self.in_links.is_empty() && !path.is_limited(self.from) {
             return self.depart(now, segment, path);
         }
@@ -74,12 +82,13 @@ impl Wire {
     }
 
     #[inline]
-    fn join_train(&mut self, now: Nanos) -> u32 {
+    fn join_train(&mut self, now: Nanos, instant: RangeInclusive<Nanos>) -> u32 {
         let (train, cause) =
-            (&mut self.train, self.heard.filter(|(at, _)| *at == now).map(|(_, train)| train));
+            (&mut self.train, self.heard.filter(|(at, _)| instant.contains(at)).map(|(_, train)| train));
         if train.sent_at.replace(now) != Some(now) {
             train.delay = None;
-            if cause.is_none() || cause != train.cause {
+            if (cause.is_none() || cause != train.cause) && !instant.contains(&train.begun_at) {
+                train.begun_at = *instant.end();
                 (train.number, train.luck) = (train.number.wrapping_add(1), None);
             }
         }
