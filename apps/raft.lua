@@ -70,11 +70,13 @@ local function start_server(self, rpc, disk, preferred, harness)
     return index >= last_index()
   end
 
-  function serve.request_vote(term, candidate, index, index_term)
+  local function hears_leader()
     local now = misc.time() -- it is before `leader_heard_at` if the clock was set back
-    local hears_leader = role == "leader"
-      or leader_heard_at <= now and now < leader_heard_at + p.timeout
-    if term < disk.term or hears_leader then return disk.term, false end
+    return role == "leader" or leader_heard_at <= now and now < leader_heard_at + p.timeout
+  end
+
+  function serve.request_vote(term, candidate, index, index_term)
+    if term < disk.term or hears_leader() then return disk.term, false end
     if term > disk.term then follow(term) end
     local vote_is_free = disk.vote == storage.NO_VOTE or disk.vote == candidate
     if not (vote_is_free and log_is_up_to_date(index, index_term)) then return term, false end
@@ -180,7 +182,8 @@ local function start_server(self, rpc, disk, preferred, harness)
     })
   end
 
-  local function redirect() return false, leader end
+  -- A removed server never campaigns, so it would name a dead leader for ever.
+  local function redirect() return false, hears_leader() and leader or nil end
 
   -- Appends an entry and waits until it is applied. Returns whether it was, and the answer.
   local function propose(entry)

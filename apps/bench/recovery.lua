@@ -10,6 +10,7 @@ local M = {}
 
 local PROBE_SECONDS = 3 -- between two broadcasts of a node, which have twice as long to arrive
 local LAG_SECONDS = 10 -- for a command to be answered, and again for all replicas to execute it
+local POLL_SECONDS = 0.5
 
 --- What a node exposes. Each protocol adds its own fields.
 ---@class bench.recovery.state
@@ -189,6 +190,25 @@ function M.watch_client(submit)
     answers, client.is_stuck = answers + 1, false
     after_lag(function() client.due = place end)
     return place
+  end
+end
+
+--- Remembers a value for as long as the clients may wait for an answer. If it excuses them, their
+--- deadline then restarts when the excuse ends.
+---@param get fun(): any must not return nil
+---@return fun(): any[] recent returns the present value, and the earlier ones that differ
+function M.remember(get)
+  local earlier = {} -- the latest first
+  events.periodic(POLL_SECONDS, function()
+    table.insert(earlier, 1, get())
+    earlier[LAG_SECONDS / POLL_SECONDS + 2] = nil
+  end)
+  return function()
+    local recent = { get() }
+    for _, value in ipairs(earlier) do
+      if value ~= recent[#recent] then recent[#recent + 1] = value end
+    end
+    return recent
   end
 end
 

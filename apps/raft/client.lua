@@ -11,9 +11,28 @@ return function(log, rpc, servers)
   local client = { presumed_leader = servers[(job.position - 1) % #servers + 1] }
   local is_distant = false -- whether the last answer took longer than the usual timeout
 
-  local function random_server(silent)
-    local index = math.random(#servers)
-    return servers[servers[index] == silent and index % #servers + 1 or index]
+  local is_silent = {} -- by server: it hasn't answered the last call
+  local is_probed = {} -- by server: a ping is under way
+
+  -- The ping runs in the background, so that no command has to wait for a dead server twice.
+  local function probe(server)
+    if is_probed[server] then return end
+    is_probed[server] = true
+    log:thread(function()
+      if rpc.ping(nodes.in_job(server), 3 * p.timeout) then is_silent[server] = nil end
+      is_probed[server] = nil
+    end)
+  end
+
+  -- Avoids the silent servers, unless all of them are.
+  local function random_server(asked)
+    local first = math.random(#servers)
+    for step = 0, #servers - 1 do
+      local server = servers[(first + step - 1) % #servers + 1]
+      if not is_silent[server] then return server end
+      probe(server)
+    end
+    return servers[servers[first] == asked and first % #servers + 1 or first]
   end
 
   -- Calls the presumed leader, and other servers, until the leader answers or `call.is_over`.
@@ -25,10 +44,11 @@ return function(log, rpc, servers)
       local asked, asked_at = client.presumed_leader, misc.time()
       local ok, reply = rpc.acall(nodes.in_job(asked), request, backoff * timeout)
       if ok then is_distant = misc.time() - asked_at > timeout else timeouts = timeouts + 1 end
+      is_silent[asked] = not ok or nil
       if ok and reply[1] then return reply[2] end
       -- Another session may have found the new leader meanwhile.
       if client.presumed_leader == asked then
-        client.presumed_leader = ok and reply[2] or random_server(not ok and asked)
+        client.presumed_leader = ok and reply[2] or random_server(asked)
       end
       events.sleep(p.period * (1 + math.random()))
     end

@@ -82,7 +82,8 @@ return function(raft)
     snapshot = function() return data end,
     restore = function(state) data = state end,
   }, harness)
-  harness.rpc.acall = log:rpc(nil, true).acall
+  local calls = log:rpc(nil, true)
+  harness.rpc.acall, harness.rpc.ping = calls.acall, calls.ping
   local server = log.server
   local node = {
     server_count = server_count, timeout = timeout, spread = spread, client = log.client,

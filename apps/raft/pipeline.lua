@@ -69,6 +69,8 @@ function M.start(log, disk, cluster, leader)
   local function call(server, pipe)
     local number, sent_at, is_pipelined = pipe.last + 1, misc.time(), in_flight(pipe) > 0
     pipe.last, pipe.last_index = number, disk.last_index()
+    local is_alone = not is_pipelined and cluster.next_index_of(server) >= pipe.last_index
+      and leader.commit_index() + 1 >= pipe.last_index
     local is_success, next_index, commit
     -- A server that seems to be down only gets heartbeats, and its entries once it answers one.
     if cluster.is_answering(server) or leader.send_heartbeat(server) then
@@ -79,7 +81,7 @@ function M.start(log, disk, cluster, leader)
     if number < pipe.first or pipes[server] ~= pipe or not leader.leads() then return false end
     -- A success also acknowledges the earlier calls. After a failure, the later ones don't count.
     if is_success then
-      pipe.window.record_success(misc.time() - sent_at, in_flight(pipe), is_pipelined)
+      pipe.window.record_success(misc.time() - sent_at, in_flight(pipe), is_alone)
       pipe.first = number + 1
     else
       pipe.window.record_failure()

@@ -16,17 +16,22 @@ end
 -- The experiment changes the configuration, so a majority of the nodes isn't always a majority of
 -- the servers, and then Raft promises nothing. A live node outside the core can lead for as long as
 -- it reaches a majority. It then only has to serve the clients that reach it, such as its own.
+-- Both excuses look at the recent past too, because a client needs time to get its answer.
 local function makes_progress(core, outsiders)
   for _, node in ipairs(outsiders) do
-    if node.leads and not node.client.is_stuck then return true end
+    for _, serves in ipairs(node.serves or {}) do
+      if serves then return true end
+    end
   end
   local newest = core[1]
   for _, node in ipairs(core) do
-    local config = node.config
-    if config and #members_among(core, config) <= #config / 2 then return true end
+    for _, config in ipairs(node.configs or {}) do
+      if #members_among(core, config) <= #config / 2 then return true end
+    end
     if (node.length or 0) > (newest.length or 0) then newest = node end
   end
-  return is_executed(core, members_among(core, newest and newest.config or {}))
+  local config = newest and newest.configs and newest.configs[1]
+  return is_executed(core, members_among(core, config or {}))
 end
 
 return function(log)
@@ -41,13 +46,17 @@ return function(log)
         submit { "register_client" }
       end
     end)
+    if not server then return function() return { client = client } end end
+    local configs = recovery.remember(function() return server.disk.config end)
+    local serves = recovery.remember(function()
+      return server.leads(server.disk.term) and not client.is_stuck
+    end)
     return function()
-      if not server then return { client = client } end
       local machine = server.machine.state
       return {
         client = client,
-        config = server.disk.config,
-        leads = server.leads(server.disk.term),
+        configs = configs(),
+        serves = serves(),
         length = machine.index,
         digest = machine.digest,
       }

@@ -1,50 +1,87 @@
 -- How much a leader may have in flight: Raft's appends to one follower, or PBFT's batches.
 --
 -- A small window makes commands wait on a slow network. A large one lets the leader send each
--- command separately, which can overload a link or a processor that would cope with batches, and
--- there's no TCP to slow it down. The window therefore grows while replies come back in the
--- shortest round trip, and halves when queues delay them.
+-- command separately, which can overload a link or a processor that would cope with batches. A
+-- window that swings between the two is worse than either, because it lengthens the latency's tail.
+--
+-- So the window estimates how many of its calls sit in queues, as TCP Vegas does: with 10 calls in
+-- flight and replies that take 5% longer than the shortest round trip, it's half a call. It grows
+-- by one while that number is small, and gives up the calls that would only queue.
 local misc = require "splay.misc"
 
 local M = {}
 
--- A reply is late if it takes this many round trips, plus this many times the jitter.
-local LATE_ROUND_TRIPS, LATE_JITTERS = 1.05, 3
-local JITTER_GAIN = 1 / 8 -- the weight of the newest sample
-local ROUND_TRIP_SECONDS = 5 -- how long the shortest round trip stays valid
+local GROW_BELOW, SHRINK_ABOVE = 0.3, 0.8 -- calls in queues
+local PERIOD_SECONDS = 2 -- between two decisions whether the network has become slower
+local STEADY, SLOWER = 1.1, 1.5 -- factors between the shortest round trips of periods
+
+-- Returns a function that takes each round trip, and returns the time that one takes without
+-- queues. That's the shortest so far, unless the network has become slower. Under a heavy load, a
+-- slow network looks just like a queue, and only a larger window would tell them apart. That
+-- experiment harms the tail, so it has to wait until the round trips settle at a higher level.
+---@return fun(seconds: number, is_alone: boolean): number
+local function track_shortest()
+  local shortest = math.huge
+  local level -- the highest steady round trip since there were no queues
+  local began_at, present, previous, was_idle = misc.time(), math.huge, math.huge, false
+  return function(seconds, is_alone)
+    shortest, present = math.min(shortest, seconds), math.min(present, seconds)
+    was_idle = was_idle or is_alone
+    if math.abs(misc.time() - began_at) < PERIOD_SECONDS then return shortest end
+    if was_idle then shortest = present end
+    if present < previous * STEADY and previous < present * STEADY then
+      if level and present > level * SLOWER then shortest = present end
+      level = present < shortest * STEADY and present or math.max(level or 0, present)
+    end
+    began_at, present, previous, was_idle = misc.time(), math.huge, present, false
+    return shortest
+  end
+end
 
 ---@class raft.Window
----@field size number
----@field record_success fun(seconds: number, in_flight: integer, is_pipelined: boolean)
----@field record_failure fun()
+---@field size integer
+---@field record_success fun(seconds: number, in_flight: integer, is_alone: boolean)
+---@field record_failure fun(seconds: number?) returns to the smallest size, for at least this time
 
----@param max_size number
+---@param max_size integer
+---@param min_size integer?
 ---@return raft.Window
-function M.new(max_size)
-  local window = { size = 1 }
-  local shortest, shortest_at = math.huge, 0
-  local jitter, previous = 0, nil -- the mean difference between consecutive round trips
+function M.new(max_size, min_size)
+  min_size = min_size or 1
+  local window = { size = min_size }
+  local shortest_after = track_shortest()
+  local reset_at, reset_seconds = 0, 0
+  -- A round has as many replies as the window has calls. Only the fastest counts, because jitter
+  -- and retransmissions delay some replies, but a queue delays them all.
+  local replies, fastest, most_in_flight = 0, math.huge, 0
+
+  ---@param queued number calls
+  local function resize(queued)
+    if queued > SHRINK_ABOVE then
+      local size = math.min(window.size, most_in_flight) - math.ceil(queued / 2)
+      window.size = math.max(min_size, size)
+    elseif queued < GROW_BELOW and 2 * most_in_flight > window.size then
+      window.size = math.min(max_size, window.size + 1)
+    end
+  end
 
   ---@param seconds number the call's round trip
   ---@param in_flight integer calls, including this one
-  ---@param is_pipelined boolean
-  function window.record_success(seconds, in_flight, is_pipelined)
-    -- The network can get slower, but a pipelined call may only have met the leader's own queue.
-    local has_expired = math.abs(misc.time() - shortest_at) > ROUND_TRIP_SECONDS
-    if seconds < shortest or has_expired and not is_pipelined then
-      shortest, shortest_at = seconds, misc.time()
-    end
-    if seconds > LATE_ROUND_TRIPS * shortest + LATE_JITTERS * jitter then
-      window.size = math.max(1, window.size / 2)
-    elseif 2 * in_flight > window.size then
-      window.size = math.min(max_size, window.size + 1)
-    end
-    -- A retransmitted call must not pass for jitter.
-    local difference = math.min(shortest, math.abs(seconds - (previous or seconds)))
-    jitter, previous = jitter + JITTER_GAIN * (difference - jitter), seconds
+  ---@param is_alone boolean the leader had at most one command under way
+  function window.record_success(seconds, in_flight, is_alone)
+    local shortest = shortest_after(seconds, is_alone)
+    if math.abs(misc.time() - reset_at) < reset_seconds then return end
+    replies, fastest = replies + 1, math.min(fastest, seconds)
+    most_in_flight = math.max(most_in_flight, in_flight)
+    if replies < window.size then return end
+    resize(fastest > 0 and most_in_flight * (1 - shortest / fastest) or 0)
+    replies, fastest, most_in_flight = 0, math.huge, 0
   end
 
-  function window.record_failure() window.size = 1 end
+  ---@param seconds number?
+  function window.record_failure(seconds)
+    window.size, reset_at, reset_seconds = min_size, misc.time(), seconds or 0
+  end
 
   return window
 end

@@ -8,6 +8,7 @@ mod log;
 mod mechanism;
 mod members;
 mod membership;
+mod pipelining;
 mod recovery;
 mod regions;
 mod routing;

@@ -5,7 +5,7 @@ use splay_model::seed::SplitMix64;
 use super::{says, splay};
 use crate::support::Workspace;
 
-const PROGRAM: &str = include_str!("regions.lua");
+pub(super) const PROGRAM: &str = include_str!("regions.lua");
 
 /// Sites at random points of a map, each with one replica and one client.
 struct Map {
@@ -66,8 +66,8 @@ impl Map {
     }
 }
 
-/// The mean latency in milliseconds, at one site or at all.
-fn mean_latency(workspace: &Workspace, site: Option<&str>) -> f64 {
+/// The latencies in milliseconds, at one site or at all.
+pub(super) fn latencies(workspace: &Workspace, site: Option<&str>) -> Vec<f64> {
     type Row = std::collections::BTreeMap<String, String>;
     let samples = workspace.result("samples.csv");
     let rows: Vec<Row> =
@@ -75,8 +75,12 @@ fn mean_latency(workspace: &Workspace, site: Option<&str>) -> f64 {
     assert!(rows.iter().all(|row| row["measure"] != "failed"));
     let own =
         rows.iter().filter(|row| row["measure"] == "latency" && site.is_none_or(|site| row["site"] == site));
-    let values: Vec<f64> = own.map(|row| row["value"].parse().unwrap()).collect();
-    1000.0 * values.iter().sum::<f64>() / values.len() as f64
+    own.map(|row| 1000.0 * row["value"].parse::<f64>().unwrap()).collect()
+}
+
+fn mean_latency(workspace: &Workspace, site: Option<&str>) -> f64 {
+    let values = latencies(workspace, site);
+    values.iter().sum::<f64>() / values.len() as f64
 }
 
 fn compare_with_quorums(seeds: std::ops::Range<u64>) {
@@ -153,6 +157,17 @@ fn raft_pipelines_despite_reordering_and_loss_but_batches_on_a_slow_link() {
     let slow = "--latency 20ms --bandwidth 1Mbps";
     let (pipelined, waiting) = (latency(slow, "rate=200"), latency(slow, "rate=200 raft.window=1"));
     assert!(pipelined < 1.25 * waiting, "{pipelined} and {waiting} ms");
+}
+
+/// Each of the two dead servers may cost a client three election timeouts, but only once.
+#[test]
+fn a_raft_client_remembers_which_servers_were_silent() {
+    let workspace = Workspace::with(PROGRAM);
+    workspace.write("faults", "at 2s crash {1, 2} silently");
+    let options = "--seed 1 --for 30s --latency 200ms --groups replicas=5,clients=40 --faults faults";
+    splay(&workspace, &format!("sim app.lua {options} -- raft.leader=1 threads=1 timeout=20")).ended(0);
+    let longest = latencies(&workspace, None).into_iter().reduce(f64::max).expect("some commands");
+    assert!((6000.0..9000.0).contains(&longest), "{longest} ms");
 }
 
 mod long {

@@ -1,0 +1,121 @@
+//! Compares the adaptive windows of Raft and PBFT with fixed ones, where pipelining helps and where it does harm.
+#![expect(clippy::print_stdout, reason = "with --nocapture, the rows are the benchmark")]
+
+use super::regions::{PROGRAM, latencies};
+use super::splay;
+use crate::support::Workspace;
+
+const REGIONS: &str = include_str!("../../../../../docs/guide/code/evaluation/regions.csv");
+
+/// The default's mean latency and 99th percentile can be this multiple of the better window's.
+const TOLERANCE: f64 = 1.1;
+
+struct Setting {
+    options: &'static str,
+    load: &'static str,
+    seeds: u64,
+}
+
+/// The highest load of the manual's evaluation.
+const MANUAL: Setting = Setting {
+    options: "--topology regions.csv --jitter 2ms --cpu-model send=500us,receive=500us --groups replicas=5,clients=5",
+    load: "threads=64",
+    seeds: 1,
+};
+const BUSY_PROCESSORS: Setting = Setting {
+    options: "--latency 20ms --cpu-model send=500us,receive=500us --groups replicas=7,clients=4",
+    load: "threads=16",
+    seeds: 1,
+};
+const SLOW_LINKS: Setting = Setting {
+    options: "--latency 20ms --bandwidth 1Mbps --groups replicas=5,clients=4",
+    load: "threads=16 bytes=100",
+    seeds: 1,
+};
+/// A single loss can stall PBFT for a second, so runs differ widely.
+const LOSS: Setting = Setting {
+    options: "--latency 20ms --loss 1% --groups replicas=4,clients=4",
+    load: "threads=4",
+    seeds: 16,
+};
+const WIDE_AREA: Setting =
+    Setting { options: "--latency 50ms --groups replicas=4,clients=4", load: "rate=25", seeds: 1 };
+
+/// Returns the mean latency and its 99th percentile, in milliseconds.
+fn measure(setting: &Setting, protocol: &str, window: &str) -> [f64; 2] {
+    let (workspace, mut all) = (Workspace::with(PROGRAM), Vec::new());
+    workspace.write("regions.csv", REGIONS);
+    for seed in 1..=setting.seeds {
+        let arguments = format!("over={protocol} {protocol}.leader=1 warm_up=2 {} {window}", setting.load);
+        splay(
+            &workspace,
+            format!("sim app.lua --seed {seed} --for 15s {} -- {arguments}", setting.options).trim(),
+        )
+        .ended(0);
+        all.extend(latencies(&workspace, None));
+    }
+    all.sort_by(f64::total_cmp);
+    let figures = [all.iter().sum::<f64>() / all.len() as f64, all[all.len() * 99 / 100]];
+    println!("{protocol} {} {window}: {figures:.0?} ms", setting.options);
+    figures
+}
+
+/// Returns the figures of the default, and of the smallest window.
+fn compare(setting: &Setting, protocol: &str) -> [[f64; 2]; 2] {
+    // Raft's setting is only an upper limit, so it has no large fixed window.
+    let windows: &[u32] = if protocol == "raft" { &[1] } else { &[4, 24] };
+    let default = measure(setting, protocol, "");
+    let fixed = Vec::from_iter(
+        windows.iter().map(|size| measure(setting, protocol, &format!("{protocol}.window={size}"))),
+    );
+    let is_close = |figures: &[f64; 2]| (0..2).all(|index| default[index] <= TOLERANCE * figures[index]);
+    assert!(
+        fixed.iter().all(is_close),
+        "{protocol} {}: {default:.0?} against {fixed:.0?} ms",
+        setting.options
+    );
+    [default, fixed[0]]
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn both_logs_pipeline_across_a_wide_area() {
+    for (protocol, delays) in [("raft", 4.0), ("pbft", 5.0)] {
+        let [default, smallest] = compare(&WIDE_AREA, protocol);
+        assert!(default[1] <= TOLERANCE * delays * 50.0, "{protocol}: {default:.0?} ms");
+        assert!(smallest[1] > TOLERANCE * default[1], "{protocol}: {smallest:.0?} ms");
+    }
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn raft_pipelines_again_after_the_network_has_become_slower() {
+    let workspace = Workspace::with(PROGRAM);
+    workspace.write("faults", "at 8s delay 30ms");
+    let options = "--latency 20ms --groups replicas=3,clients=1 --faults faults --for 22s";
+    splay(&workspace, &format!("sim app.lua {options} -- raft.leader=1 rate=100 warm_up=18")).ended(0);
+    let longest = latencies(&workspace, None).into_iter().reduce(f64::max).expect("some commands");
+    assert!(longest <= TOLERANCE * 4.0 * 50.0, "{longest} ms");
+}
+
+mod long {
+    use super::*;
+
+    macro_rules! settings {
+        ($($name:ident: $setting:expr,)*) => {
+            $(#[test]
+            #[ignore = "long tier"]
+            fn $name() {
+                compare(&$setting, "raft");
+                compare(&$setting, "pbft");
+            })*
+        };
+    }
+
+    settings! {
+        in_the_manuals_evaluation: MANUAL,
+        with_busy_processors: BUSY_PROCESSORS,
+        on_slow_links: SLOW_LINKS,
+        under_loss: LOSS,
+    }
+}
