@@ -25,9 +25,9 @@
 --             stay           keep all nodes running after the verdict
 -- Prints: `service correct: 20 nodes, 7 terms, ...` or `service wrong: reason`, and all nodes exit.
 -- Proves: The resource never rejects a leader's work, and never receives work from two leaders in
---    the same term. Whenever a leader steps down or crashes, another takes over within three TTLs;
---    a hunt measures this once its faults are over. At the end, the registry lists exactly the live
---    nodes, and the watcher has seen every crash.
+--    the same term. Whenever a leader steps down or crashes, another takes over within three TTLs,
+--    or longer with `--loss`; a hunt measures this once its faults are over. At the end, the
+--    registry lists exactly the live nodes, and the watcher has seen every crash.
 require "splay.base"
 local rpc = require "splay.rpc"
 local cli, proof = require "splay.cli", require "splay.proof"
@@ -124,7 +124,7 @@ local function property()
     end
   end
   if seen.terms < 2 then return nil, "there was no second leader" end
-  local most = 3 * p.ttl + p.work
+  local most = 3 * p.ttl + p.work + proof.loss_allowance()
   if seen.gap > most then
     return nil, ("there was no leader for %.1f s, more than %.1f"):format(seen.gap, most)
   end

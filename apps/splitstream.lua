@@ -188,7 +188,8 @@ function M.state()
 end
 
 local function property()
-  if not M.finished() or misc.time() < started + crash_time + 1 then
+  local now = misc.time() -- it is before `started` if the clock was set back
+  if not M.finished() or started <= now and now < started + crash_time + 1 then
     return nil, "the file is on its way", "unfinished"
   end
   local nodes, reason = proof.alive(rpc, p.crash)
@@ -237,8 +238,8 @@ events.run(function()
   end)
   scribe.start { renewal = 4 } -- each node renews its join in 16 trees
   -- Trees built from incomplete routing tables overlap, and their links take a while to expire.
-  events.sleep(started + start_time - 4 - misc.time())
+  events.sleep(started + start_time - 4 - math.max(misc.time(), started))
   if job.position > 1 then return M.receive("file", copy) end
-  events.sleep(started + start_time - misc.time())
+  events.sleep(started + start_time - math.max(misc.time(), started))
   M.send("file", original(), p.rate * 1024)
 end)

@@ -18,8 +18,11 @@ local nodes = require "splay.nodes" -- only the judge loads splay.parallel, whic
 
 local M = {}
 
--- Seconds between two retransmissions of TCP, at most.
-local MAX_BACKOFF = 120
+-- Seconds between two retransmissions of TCP, and until it gives a connection up, at most.
+local MAX_BACKOFF, GIVE_UP = 120, 925
+
+-- The probability of a series of losses that no time limit has to allow for.
+local NEGLIGIBLE = 1e-7
 
 -- Seconds that a hunt adds for an unfinished property: its networks are up to 15 times as slow.
 local MAX_OVERTIME = 600
@@ -128,11 +131,29 @@ function M.after_faults()
   return left ~= nil
 end
 
+--- Returns how long the packet loss set with `--loss` and `--loss-burst` can stall a TCP
+--- connection. Add it to any time limit in your property. TCP doubles its timeout after each loss,
+--- so the result is 7 s at 1% loss. Bursts of loss can raise it to 925 s, when TCP gives up.
+---
+--- `proof.loss_allowance()  --> 0`
+---
+--- Errors: none.
+--- Since: 0.8
+---@return number seconds
+function M.loss_allowance()
+  local seconds, chance, next_chance = 0, core.configured_loss()
+  while chance > NEGLIGIBLE and seconds < GIVE_UP do
+    -- The first timeout is up to 1 s, so each one is a second longer than all earlier ones.
+    seconds, chance = seconds + math.min(seconds + 1, MAX_BACKOFF), chance * next_chance
+  end
+  return math.min(seconds, GIVE_UP)
+end
+
 -- Seconds until a hunt's faults are over for TCP too: a connection can stay silent for as long
 -- again as it was cut.
 local function recovery_time()
   local left, whole = core.judge_after()
-  return left and left + math.min(whole, MAX_BACKOFF) or 0
+  return left and left + math.min(whole, MAX_BACKOFF) + M.loss_allowance() or 0
 end
 
 local function overtime(detail)
@@ -214,8 +235,8 @@ function M.announce() core.awaits_verdict() end
 ---
 --- `splay hunt` treats a missing verdict, or any verdict other than `correct`, as a violation. Only
 --- attempts that start after the last fault count, so a property that held earlier is tested again.
---- The time limit doesn't start until TCP has had time to retransmit, and is extended by 600 s if
---- the property reports "unfinished".
+--- The time limit doesn't start until TCP has had time to retransmit, and is extended by
+--- `proof.loss_allowance()`, and by another 600 s if the property reports "unfinished".
 ---
 --- ```lua
 --- local function closed() return true, "all there" end

@@ -181,6 +181,10 @@ impl Simulation {
         worker.totals().table_seed.set(config.seed.derive(Purpose::TableOrder));
         worker.set_cpu_model(config.cpu_model);
         worker.totals().judge_after.set(config.judge_after);
+        if let Some(model) = &config.network.model {
+            let in_bursts = model.bursts.map(|loss| [loss.share(), 1.0 - 1.0 / loss.length()]);
+            worker.totals().configured_loss.set(in_bursts.unwrap_or([model.loss; 2]));
+        }
         worker.totals().core.replace(config.core.take());
         if config.shares_lua_state {
             worker.share_lua_state(Tuning {

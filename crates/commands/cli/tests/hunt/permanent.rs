@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 
-use super::subject::{Bug, Subject, patched, program};
+use super::subject::{Bug, Subject, long_runs, patched, program};
 use crate::support::{Outcome, Workspace};
 
-/// Runs for a correct program. About half of them have permanent faults.
-const RUNS: &str = "8";
+/// Runs for a correct program, unless `SPLAY_LONG_RUNS` says otherwise. About half of them have permanent faults.
+const RUNS: u64 = 8;
 
 /// Greatest number of runs for a bug.
 const MAX_RUNS: &str = "200";
@@ -22,7 +22,11 @@ const fn byzantine(file: &'static str) -> Subject {
 }
 
 fn recovers(subject: &Subject, check: &str) {
-    let (outcome, report) = subject.hunt(None, &["--permanent", "--seeds", RUNS]);
+    recovers_in(long_runs(RUNS), subject, check);
+}
+
+fn recovers_in(runs: u64, subject: &Subject, check: &str) {
+    let (outcome, report) = subject.hunt(None, &["--permanent", "--seeds", &runs.to_string()]);
     assert_eq!(outcome.status, Some(0), "{}: {outcome:#?}", subject.file);
     let checks = report["checks"].as_array().expect("a list of checks");
     assert!(checks.iter().any(|one| one["name"] == check && one["state"] == "held"), "{report:#}");
@@ -44,6 +48,17 @@ recoveries! {
     chord: program("apps/chord.lua"), RING;
     cyclon: program("apps/cyclon.lua"), VIEWS;
     raft: program("apps/raft.lua"), LOG;
+}
+
+/// While the demonstration has removed a server, this core has no majority. The clients need time after that server's return.
+#[test]
+#[ignore = "full tier: slow"]
+fn the_deadline_of_rafts_clients_restarts_when_its_excuse_ends() {
+    let workspace = Workspace::new();
+    workspace
+        .write("faults", "group core = {1, 4, 5}\nat 4.025s crash {2}\nat 3.425s drop from {3} to {1}\n");
+    let line = "sim raft -n 5 --faults faults --seeds 31-70 --for 60s --judge-after 86400s --excuse-deadlines -- files=raft";
+    Outcome::of(workspace.splay(&Vec::from_iter(line.split(' ')))).ended(0);
 }
 
 /// Node 1 waits for all three nodes to answer, so it blocks if one of them is gone.
@@ -168,6 +183,12 @@ mod long {
         scribe: program("apps/scribe.lua"), "multicasts reach all members";
         splitstream: program("apps/splitstream.lua"), "all have the file";
         tman: program("apps/tman.lua"), "the shape is right";
+    }
+
+    #[test]
+    #[ignore = "long tier"]
+    fn raft_with_files() {
+        recovers_in(long_runs(300), &Subject { arguments: &["files=raft"], ..program("apps/raft.lua") }, LOG);
     }
 
     #[test]

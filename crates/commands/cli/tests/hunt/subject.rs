@@ -165,6 +165,11 @@ macro_rules! subjects {
 }
 pub(crate) use subjects;
 
+/// The number of runs that `SPLAY_LONG_RUNS` asks for, or else the default.
+pub fn long_runs(default: u64) -> u64 {
+    std::env::var("SPLAY_LONG_RUNS").map_or(default, |runs| runs.parse().expect("a number of runs"))
+}
+
 pub fn checkout() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..")
 }
@@ -272,8 +277,16 @@ impl Subject {
     }
 
     pub fn passes_long(&self) {
-        let runs = std::env::var("SPLAY_LONG_RUNS").map(|runs| runs.parse().expect("a number of runs"));
-        self.passes(runs.unwrap_or(self.long_runs));
+        self.passes(long_runs(self.long_runs));
+        if self.file.starts_with("apps/") {
+            self.passes_with_bursty_loss();
+        }
+    }
+
+    fn passes_with_bursty_loss(&self) {
+        let runs = long_runs(self.long_runs / 4).to_string();
+        let (outcome, _) = self.hunt(None, &["--seeds", &runs, "--loss", "2%", "--loss-burst", "4"]);
+        assert_eq!(outcome.status, Some(0), "{}: {outcome:#?}", self.file);
     }
 
     fn with(&self, arguments: Option<&'static [&'static str]>) -> Subject {

@@ -36,6 +36,20 @@ fn violation(workspace: &Workspace) -> String {
 }
 
 #[test]
+fn the_time_limit_allows_for_the_configured_loss() {
+    let workspace = judging("", "return age() > 9, proof.loss_allowance() .. ' s'");
+    for (loss, verdict, status) in [
+        ("--loss=0%", "wrong: 0 s", 1),
+        ("--loss=1%", "correct: 7 s", 0),
+        ("--loss=1% --loss-burst=4", "correct: 925 s", 0),
+    ] {
+        let line = format!("sim app.lua --judge-after=1s {loss}");
+        let outcome = Outcome::of(workspace.splay(&Vec::from_iter(line.split(' ')))).ended(status);
+        assert!(outcome.out.contains(verdict), "{line}: {outcome:#?}");
+    }
+}
+
+#[test]
 fn each_run_has_a_verdict_whatever_happens_to_the_judge() {
     let workspace = judging("", "return proof.alive(rpc)");
     assert_eq!(hunt(&workspace, &["--seeds", "100", "--failures"], 0).1["verdicts"], 100);

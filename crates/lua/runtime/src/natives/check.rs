@@ -38,6 +38,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"assumes", assumes),
                 (c"tolerates", tolerates),
                 (c"judge_after", judge_after),
+                (c"configured_loss", configured_loss),
                 (c"awaits_verdict", awaits_verdict),
                 (c"verdict", verdict),
                 (c"simulated", simulated),
@@ -314,6 +315,12 @@ native! {
         let Some(after) = cx.totals.judge_after.get() else { return Ok(Return::Values(0)) };
         stack.push_number(after.saturating_sub(cx.now()).as_secs_f64());
         stack.push_number(after.as_secs_f64());
+        Ok(Return::Values(2))
+    }
+
+    /// `configured_loss() -> first, next`: the probabilities that `--loss` drops a packet, and one that follows a dropped one.
+    fn configured_loss(cx, stack) {
+        cx.totals.configured_loss.get().into_iter().for_each(|chance| stack.push_number(chance));
         Ok(Return::Values(2))
     }
 

@@ -62,6 +62,8 @@ pub struct WorkerTotals {
     pub(crate) checks: CheckTotals,
     /// Driver's time from which verdicts count; `None`: they count at once.
     pub judge_after: Cell<Option<Duration>>,
+    /// The probabilities that `--loss` drops a packet, and one that follows a dropped one.
+    pub configured_loss: Cell<[f64; 2]>,
     /// `None`: all nodes have to keep their deadlines.
     pub core: RefCell<Option<splay_model::script::Core>>,
     pub(crate) cpu_model: Cell<CpuModel>,
