@@ -88,6 +88,9 @@ fn rate_cell(cell: &str) -> Option<(f64, Option<f64>)> {
 type Steps = Vec<(u64, u64)>;
 
 fn rates(table: &Table<'_>, source: &TraceSource) -> Result<(Steps, String), TableError> {
+    if table.body().is_empty() {
+        return Err(table.rows[0].error("table", "has no rows below its header"));
+    }
     let all = table.columns()?;
     let [of_times, of_rates] = columns::choose(table, &all, source)?;
     let advice = |role: &str, column: &Column<'_>, unit: &str| {
@@ -330,7 +333,7 @@ mod tests {
             "time_s,rtt_ms,rate_Mbps\n0,40,1.5\n0.5,38,0\n2,41,12\n",
             "offset,rate_Mbps,delay_ms\n0,1.5,10\n0.5,0,20\n2,12,30\n",
             "# time_s,rate_Mbps\n0,1.5\n0.5,0\n2,12\n",
-            "# Drive 4\n# Time (s)  Rate [Mbit/s]\n0 1.5\n0.5 0\n2 12\n",
+            "# Drive 4\n# Time (s)  Rate [Mbit/s]\n# ------\n0 1.5\n0.5 0\n2 12\n",
             "time_s,rate_Mbps\n0 1.5\n0.5 0\n2 12\n",
             "timestamp,uptime_s,Mbps\n1767225600,7,1.5\n1767225600.5,7,0\n1767225602,9,12\n",
             "date,time,Mbps\n2026-03-01,23:59:59,1.5\n2026-03-01,23:59:59.5,0\n2026-03-02,00:00:01,12\n",
@@ -367,6 +370,8 @@ mod tests {
             ("Mbps\n1\n2\n", "rates without times"),
             ("5\n3\n", "2: time: goes backwards"),
             ("0\n0\n", "the last time must be between"),
+            ("# unit: Mbps\n0 1\n1 2\n", "have no unit"),
+            ("time_s,rate_Mbps\n", "has no rows"),
             ("", "has no rows"),
         ] {
             assert!(read(text).is_err_and(|error| error.contains(expected)), "{text}: {:?}", read(text));

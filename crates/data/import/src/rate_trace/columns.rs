@@ -26,22 +26,35 @@ pub(super) fn find_header(table: &mut Table<'_>, source: &TraceSource) {
     // Cells such as `1 Mbps` are no values to the table, so it can't tell a header from them.
     let first = &table.rows[0];
     table.has_header = !first.cells.iter().any(|cell| is_time(cell));
-    let above = table.comments.iter().filter(|row| row.line < first.line).max_by_key(|row| row.line);
-    let Some(above) = above.filter(|_| !table.has_header) else { return };
-    let mut names = Row { cells: Separator::of(above.text).split(above.text), ..above.clone() };
+    if table.has_header {
+        return;
+    }
+    let above = table.comments.iter().filter(|row| row.line < first.line);
+    if let Some(names) = above.filter_map(|row| as_header(row, first, source)).max_by_key(|row| row.line) {
+        table.rows.insert(0, names);
+        table.has_header = true;
+    }
+}
+
+/// A comment as the header of a table that begins with `first`; `None`: it says something else.
+fn as_header<'a>(comment: &Row<'a>, first: &Row<'_>, source: &TraceSource) -> Option<Row<'a>> {
+    let mut names = Row { cells: Separator::of(comment.text).split(comment.text), ..comment.clone() };
     names.join_cells(|_, next| next.starts_with(['(', '[']));
-    let is_named = |cell: &&str| {
+    let has_role = |cell: &&str| {
         [&source.time, &source.rate].iter().any(|column| column.name.as_deref() == Some(cell))
             || unit_in(cell).is_none() && names_times(&Header::parse(cell))
     };
     // A sentence can have as many words as the table has columns.
-    let is_name = |cell: &&str| !is_time(cell) && !["in", "of", "and", "per"].contains(cell);
-    if names.filled() == first.filled() && names.cells.iter().any(is_named) && names.cells.iter().all(is_name)
+    let is_name =
+        |cell: &&str| !is_time(cell) && !cell.ends_with(':') && !["in", "of", "and", "per"].contains(cell);
+    if names.filled() != first.filled()
+        || !names.cells.iter().any(has_role)
+        || !names.cells.iter().all(is_name)
     {
-        names.cells.resize(first.cells.len(), &names.text[..0]);
-        table.rows.insert(0, names);
-        table.has_header = true;
+        return None;
     }
+    names.cells.resize(first.cells.len(), &names.text[..0]);
+    Some(names)
 }
 
 /// The columns of times and of rates.
