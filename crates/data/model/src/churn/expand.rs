@@ -11,9 +11,9 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-use super::ChurnTrace;
 use super::population::{NoJoin, NoLeave, Population, PopulationRules, SessionPeriod};
 use super::rule_order::{OrderedRules, order_rules, priority};
+use super::{ChurnTrace, NodeSession};
 use crate::script::{
     ChurnAction, ChurnRate, ChurnRule, LeaveMode, NodeAmount, RuleTime, Script, SessionModel, SourceError,
     SourceSpan, seconds_text,
@@ -71,20 +71,31 @@ pub struct ExpandedScript {
 
 /// Executes the churn rules of a script on a population, and returns the trace.
 pub fn expand(script: &Script, options: &ExpandOptions) -> Result<ExpandedScript, SourceError> {
-    expand_population(script, options, false)
+    let seed = options.seed.or(script.seed).unwrap_or(DEFAULT_SEED);
+    let (lines, warnings) = expand_population(script, options, seed, false)?;
+    Ok(ExpandedScript { trace: trace_of(lines, script)?, seed, warnings })
 }
 
-/// With `is_group`, the script's maximum population is the size of a group, whose members are the only nodes.
+pub(super) fn trace_of(lines: Vec<Vec<NodeSession>>, script: &Script) -> Result<ChurnTrace, SourceError> {
+    const PROBLEM: &str = "no node ever starts";
+    ChurnTrace::new(lines).ok_or_else(|| match script.churn.iter().max_by_key(|rule| rule.when.start()) {
+        Some(last) => last.span.error(PROBLEM),
+        None => SourceError::at(1, "", 0, 0, PROBLEM),
+    })
+}
+
+/// Returns each node's sessions, and the warnings. With `is_group`, the script's maximum population is the size of a group,
+/// whose members are the only nodes.
 pub(super) fn expand_population(
     script: &Script,
     options: &ExpandOptions,
+    seed: u64,
     is_group: bool,
-) -> Result<ExpandedScript, SourceError> {
+) -> Result<(Vec<Vec<NodeSession>>, Vec<SourceError>), SourceError> {
     if let Some((rule, name)) = script.churn.iter().find_map(|rule| Some((rule, rule.group.as_ref()?))) {
         return Err(rule.span.error(format!("the job has no group `{name}`: see --groups")));
     }
     let OrderedRules { rules, warnings } = order_rules(script, options)?;
-    let seed = options.seed.or(script.seed).unwrap_or(DEFAULT_SEED);
     let population = Population::new(
         PopulationRules {
             max_population: DEFAULT_MAX_POPULATION,
@@ -113,12 +124,8 @@ pub(super) fn expand_population(
     while let Some(Reverse(entry)) = run.tasks.pop() {
         run.run_task(entry)?;
     }
-    let no_node = || rules.last().map(|rule| rule.span.error("no node ever starts"));
     let has_sessions = rules.iter().any(|rule| matches!(rule.action, ChurnAction::Sessions(_)));
-    match run.population.trace(is_group && has_sessions) {
-        Some(trace) => Ok(ExpandedScript { trace, seed, warnings: run.warnings }),
-        None => Err(no_node().unwrap_or_else(|| SourceError::at(1, "", 0, 0, "no node ever starts"))),
-    }
+    Ok((run.population.into_lines(is_group && has_sessions), run.warnings))
 }
 
 /// A step at a time.

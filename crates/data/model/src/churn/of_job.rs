@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use super::expand::{DEFAULT_SEED, expand_population};
+use super::expand::{DEFAULT_SEED, expand_population, trace_of};
 use super::rule_order::priority;
-use super::{ChurnTrace, ExpandOptions, ExpandedScript, expand};
+use super::{ExpandOptions, ExpandedScript, NodeSession, expand};
 use crate::groups::{Group, Groups};
 use crate::script::{ChurnAction, ChurnRule, NodeAmount, Script, SourceError};
 use crate::seed::Purpose;
@@ -44,24 +44,20 @@ pub fn expand_for_job(
     let of_sites: BTreeSet<Option<&str>> =
         named.iter().copied().filter(|name| name.is_some_and(|name| !groups.has(name))).collect();
     for name in groups.sizes().map(|(group, _)| Some(group.name())).chain([None]).chain(of_sites) {
-        let options = ExpandOptions { seed: Some(seeds.below_u64(u64::MAX)), ..options.clone() };
+        let seed = seeds.below_u64(u64::MAX);
         let members: Vec<u32> = (1..=nodes).filter(|position| group_of(*position) == name).collect();
         if members.is_empty() {
             continue;
         }
         let own = script.churn.iter().filter(|rule| rule.group.is_none() || rule.group.as_deref() == name);
         let rules: Vec<ChurnRule> = own.map(|rule| ChurnRule { group: None, ..rule.clone() }).collect();
-        let mut part = expand_members(&rules, members.len(), &options)?;
-        warnings.append(&mut part.warnings);
-        for (position, sessions) in members.iter().zip(part.trace.lines()) {
-            lines[*position as usize - 1].clone_from(sessions);
+        let (part, of_part) = expand_members(&rules, members.len(), options, seed)?;
+        warnings.extend(of_part);
+        for (position, sessions) in members.iter().zip(part) {
+            lines[*position as usize - 1] = sessions;
         }
     }
-    Ok(ExpandedScript {
-        trace: ChurnTrace::new(lines).expect("each node has the line of a trace"),
-        seed,
-        warnings,
-    })
+    Ok(ExpandedScript { trace: trace_of(lines, script)?, seed, warnings })
 }
 
 /// The name by which the rules select each node. The rules of each name are expanded separately, so no node can have two.
@@ -118,15 +114,16 @@ fn expand_members(
     rules: &[ChurnRule],
     count: usize,
     options: &ExpandOptions,
-) -> Result<ExpandedScript, SourceError> {
+    seed: u64,
+) -> Result<(Vec<Vec<NodeSession>>, Vec<SourceError>), SourceError> {
     let all = NodeAmount::Nodes(count as f64);
     // Members that have not been up yet join first.
     let settings = [ChurnAction::MaxPopulation(all), ChurnAction::ReplacementRatio(100.0)];
     let start = settings.into_iter().chain((!starts_nodes(rules)).then_some(ChurnAction::Join(all)));
     let churn = start.map(ChurnRule::at_start).chain(rules.iter().cloned()).collect();
-    let expanded = expand_population(&Script { churn, ..Script::default() }, options, true)?;
-    match expanded.trace.lines().len() {
-        started if started == count => Ok(expanded),
+    let (lines, warnings) = expand_population(&Script { churn, ..Script::default() }, options, seed, true)?;
+    match lines.len() {
+        started if started == count => Ok((lines, warnings)),
         started => Err(rules[0].span.error(format!("only {started} of the {count} members are ever up"))),
     }
 }

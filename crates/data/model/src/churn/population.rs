@@ -8,7 +8,7 @@ use std::time::Duration;
 use pool::Pool;
 pub(super) use sessions::SessionPeriod;
 
-use super::{ChurnTrace, NodeSession};
+use super::NodeSession;
 use crate::script::LeaveMode;
 use crate::seed::{Purpose, Seed, SplitMix64};
 
@@ -162,13 +162,13 @@ impl Population {
 
     /// Returns the sessions of all nodes in the order of first starts. With `keeps_places`, the nodes keep their order, and
     /// include those that are never up.
-    pub fn trace(self, keeps_places: bool) -> Option<ChurnTrace> {
+    pub fn into_lines(self, keeps_places: bool) -> Vec<Vec<NodeSession>> {
         if keeps_places {
-            return ChurnTrace::new(self.nodes);
+            return self.nodes;
         }
         let mut lines: Vec<_> = self.nodes.into_iter().filter(|sessions| !sessions.is_empty()).collect();
         lines.sort_by_key(|sessions| sessions[0].start);
-        ChurnTrace::new(lines)
+        lines
     }
 }
 

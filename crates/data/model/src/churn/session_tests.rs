@@ -118,6 +118,10 @@ fn a_group_keeps_members_that_are_never_up() {
     let absent = trace.lines()[..103].iter().filter(|line| line.is_empty()).count();
     assert!((30..70).contains(&absent), "{absent}");
     assert_eq!(ChurnTrace::parse(&trace.to_string()), Ok(trace));
+
+    let rare = "from 0s to 1s sessions of b exponential(mean 1s) downtimes exponential(mean 9d)";
+    assert_eq!(try_expand(rare, None, &["a=1", "b=2"]).unwrap().to_string(), "0\nnever\nnever\n");
+    assert!(try_expand(rare, None, &["b=2"]).unwrap_err().contains("no node ever starts"));
 }
 
 #[test]

@@ -21,8 +21,8 @@ pub struct NodeSession {
     pub end: Option<(Duration, LeaveMode)>,
 }
 
-/// The sessions of each node. There is at least one session, and the times of a
-/// node increase strictly, in whole microseconds.
+/// The sessions of each node. There is at least one session, and the times of a node increase strictly, in whole
+/// microseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChurnTrace {
     lines: Vec<Vec<NodeSession>>,
