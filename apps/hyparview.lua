@@ -180,9 +180,11 @@ function M.new(settings)
     events.thread(repair)
   end
 
-  -- Keeps the neighbour relation symmetric.
+  -- Keeps the neighbour relation symmetric. The node that this one has just asked is about to
+  -- connect. A disconnect would cross that, and the two could swap their roles in every round.
   function on.heartbeat(from)
-    if active:get(from) then monitor.heard(from) else send(from, "disconnect") end
+    if active:get(from) then return monitor.heard(from) end
+    if from ~= asked then send(from, "disconnect") end
   end
 
   local function shuffle()

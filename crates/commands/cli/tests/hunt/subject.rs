@@ -278,7 +278,8 @@ impl Subject {
 
     pub fn passes_long(&self) {
         self.passes(long_runs(self.long_runs));
-        if self.file.starts_with("apps/") {
+        // A long burst breaks a connection, as a reset does.
+        if self.file.starts_with("apps/") && !self.limits.contains(&"reset") {
             self.passes_with_bursty_loss();
         }
     }
