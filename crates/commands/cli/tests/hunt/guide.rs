@@ -11,6 +11,7 @@ subjects! {
     relay: program("docs/guide/code/calls/relay.lua"),
     silence: program("docs/guide/code/calls/silence.lua"),
     view: program("docs/guide/code/checking/view.lua"),
+    lookups: Subject { arguments: &["interval=2"], long_runs: 25, ..program("docs/guide/code/churn/lookups.lua") },
     leader: program("docs/guide/code/etcd/leader.lua"),
     store_under_ycsb: Subject {
         words: &["-n", "7", "--failures", "--for", "20s", "--kinds", "partition,loss,pause,delay,reorder,duplicate"],
