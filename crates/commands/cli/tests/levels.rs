@@ -122,6 +122,25 @@ fn a_saved_history_can_be_checked_at_any_level() {
 }
 
 #[test]
+fn each_key_of_a_linearizable_map_is_saved_as_a_register() {
+    let workspace = Workspace::new();
+    workspace.write(
+        "app.lua",
+        r#"local h = require "splay.check".history("h", "map")
+        for _, key in ipairs { "../a", "true", true } do
+          h:invoke("put", key, { city = "Berne", age = 30 }):ok()
+          h:invoke("get", key):ok(key ~= "../a" and { age = 30, city = "Berne" } or nil)
+        end"#,
+    );
+    let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n1"])).ended(1);
+    has(&outcome.err, r#"put("../a", { age = 30, city = "Berne" }) -> ok"#);
+    for (key, status) in [("%2E%2E%2Fa", 1), ("true", 0), ("true~3", 0)] {
+        let file = format!("runs/app/latest/histories/h/{key}.json");
+        Outcome::of(workspace.splay(&["check", &file, "--model=register"])).ended(status);
+    }
+}
+
+#[test]
 fn a_file_that_cannot_be_judged_never_passes() {
     let workspace = Workspace::new();
     let check = |text: &str, more: &[&str]| {

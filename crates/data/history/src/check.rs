@@ -15,17 +15,19 @@ pub fn check(history: &History, budget: Budget) -> Verdict {
         return crate::transactions::check(history, budget);
     }
     let whole = history.operations().any(|operation| operation.arguments.is_empty());
-    let mut parts: BTreeMap<Option<Value>, Vec<&Operation>> = BTreeMap::new();
+    let mut parts: BTreeMap<(Option<Value>, Option<Value>), Vec<&Operation>> = BTreeMap::new();
     for operation in history.operations() {
-        parts.entry(model.part(operation, whole)).or_default().push(operation);
+        parts.entry((operation.object.clone(), model.part(operation, whole))).or_default().push(operation);
     }
     let mut left = budget.steps;
     let mut undecided = false;
-    for (part, operations) in parts {
+    for ((object, part), operations) in parts {
         let operations = needed(operations);
         match find_order(model, &operations, &mut left) {
             Ok(None) => {}
-            Ok(Some(violation)) => return Verdict::Violated(Violation { part, ..violation }),
+            Ok(Some(violation)) => {
+                return Verdict::Violated(Violation { part: object.or(part), ..violation });
+            }
             Err(OutOfBudget) => undecided = true,
         }
     }

@@ -24,6 +24,8 @@ pub struct Operation {
     pub client: u32,
     pub session: u32,
     pub kind: OperationKind,
+    /// The set or queue that it belongs to, if a file has several.
+    pub object: Option<Value>,
     /// Arguments.
     pub arguments: Vec<Value>,
     /// Result.
@@ -34,6 +36,17 @@ pub struct Operation {
     pub answered: Option<u64>,
     /// Index of the event that ended it, whatever the outcome.
     pub ended: Option<u64>,
+}
+
+impl Operation {
+    /// The first argument of a map's operation.
+    pub fn key(&self) -> Option<&Value> {
+        match (self.kind, &self.arguments[..]) {
+            (OperationKind::Get | OperationKind::Put | OperationKind::Delete, [key, ..]) => Some(key),
+            (OperationKind::Cas, [key, _, _]) => Some(key),
+            _ => None,
+        }
+    }
 }
 
 /// Events of an operation.
@@ -107,12 +120,14 @@ pub struct History {
     /// Operations without an end, by client and the client's number.
     open: BTreeMap<(u32, u64), usize>,
     events: u64,
+    /// The number of operations at the beginning that only establish the initial state.
+    setup: usize,
 }
 
 impl History {
     /// Makes an empty history.
     pub fn new(model: Model) -> History {
-        History { model, operations: Vec::new(), open: BTreeMap::new(), events: 0 }
+        History { model, operations: Vec::new(), open: BTreeMap::new(), events: 0, setup: 0 }
     }
 
     /// The model of the object.
@@ -144,6 +159,7 @@ impl History {
                     client,
                     session,
                     kind,
+                    object: None,
                     arguments,
                     outcome: Outcome::Unknown,
                     called: now,
@@ -176,6 +192,27 @@ impl History {
         }
     }
 
+    /// Adds a whole operation that establishes a part of the initial state. These must precede all others.
+    pub(crate) fn add_setup(&mut self, client: u32, name: &str, arguments: Vec<Value>) {
+        assert_eq!(self.setup, self.operations.len(), "the history has begun");
+        // Each has its own session, so that they don't count as a test of session order.
+        let session = u32::MAX - self.setup as u32;
+        for phase in [Phase::Invoke { name: name.to_owned(), arguments }, Phase::Ok(Vec::new())] {
+            self.add_in_session(client, session, 0, phase).expect("the model has this operation");
+        }
+        self.setup += 1;
+    }
+
+    /// Sets the [object](Operation::object) of the operation that was called last.
+    pub(crate) fn set_object(&mut self, object: &Value) {
+        self.operations.last_mut().expect("an operation has been called").object = Some(canonical(object));
+    }
+
+    /// The operations that establish the initial state, and all others.
+    pub(crate) fn split_setup(&self) -> (&[Operation], &[Operation]) {
+        self.operations.split_at(self.setup)
+    }
+
     /// The operations that happened or may have happened, in the order of their calls.
     pub fn operations(&self) -> impl Iterator<Item = &Operation> {
         self.operations.iter().filter(|operation| operation.outcome != Outcome::Failed)
@@ -186,14 +223,15 @@ impl History {
         &self.operations
     }
 
-    /// The history as it was just before the call that follows this many operations.
+    /// The history as it was just before the call that follows its setup and this many operations.
     pub(crate) fn beginning(&self, count: usize) -> History {
+        let count = self.setup + count;
         let end = self.operations.get(count).map_or(u64::MAX, |next| next.called);
         let mut operations = self.operations[..count.min(self.operations.len())].to_vec();
         for operation in operations.iter_mut().filter(|operation| operation.ended > Some(end)) {
             (operation.outcome, operation.answered, operation.ended) = (Outcome::Unknown, None, None);
         }
-        History { operations, events: self.events.min(end), ..History::new(self.model) }
+        History { operations, events: self.events.min(end), setup: self.setup, ..History::new(self.model) }
     }
 
     /// The operations that had no effect.

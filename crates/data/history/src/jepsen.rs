@@ -3,26 +3,35 @@
 //! A file is a sequence of events, each a map with a `type` (`invoke`, `ok`, `fail` or `info`), a `process`, a function `f` and
 //! a `value`. They come either in one array or one after another, in JSON or EDN.
 
-mod edn_text;
+mod assemble;
+mod calls;
+mod drains;
+mod event_order;
+mod forms;
 mod operations;
 mod syntax;
+mod workload;
 mod write;
 
-pub use write::write;
+pub use write::{KeyHistory, keys, write};
 
+use crate::value::show_name;
 use crate::{History, Level, Model};
 
 /// A larger file is refused before it's read. The events of a file take about ten times its size in memory.
 pub const MAX_FILE_BYTES: u64 = 256 << 20;
 
-/// The deepest nesting within an event, which is also the limit of `serde_json`.
+/// The deepest nesting within an event.
 pub const MAX_DEPTH: usize = 128;
+
+/// The most characters of a value in an error message.
+const SHOWN_CHARACTERS: usize = 60;
 
 #[derive(Debug, Clone, Default)]
 pub struct ReadOptions {
     /// By default, the model is inferred from the operations.
     pub model: Option<Model>,
-    /// The value, in EDN, that a register or each key of a map has before the first operation.
+    /// The value, in EDN, that the object or each of its keys has before the first operation.
     pub initial: Option<String>,
 }
 
@@ -38,6 +47,14 @@ pub struct HistoryFile {
     pub processes: Vec<String>,
     /// False: the file only lists completions, so nobody knows which operations were concurrent.
     pub has_invocations: bool,
+    pub remark: Option<Remark>,
+}
+
+/// What to tell the user about the order of a file's events.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Remark {
+    Note(String),
+    Warning(String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,15 +64,15 @@ pub struct ReadError {
     pub problem: String,
 }
 
-fn newlines(text: &[u8]) -> usize {
-    text.iter().filter(|byte| **byte == b'\n').count()
+fn brief(value: &[u8]) -> String {
+    show_name(value).chars().take(SHOWN_CHARACTERS).collect()
 }
 
-fn too_deep() -> String {
-    format!("values are nested more than {MAX_DEPTH} levels deep")
+fn error(event: &syntax::Event, problem: impl ToString) -> ReadError {
+    ReadError { line: event.line, problem: problem.to_string() }
 }
 
 /// Reads a history in JSON or EDN, whichever it is.
 pub fn read(bytes: &[u8], options: &ReadOptions) -> Result<HistoryFile, ReadError> {
-    operations::assemble(&syntax::events(bytes)?, options)
+    assemble::assemble(&syntax::events(bytes)?, options)
 }

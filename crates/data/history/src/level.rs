@@ -59,11 +59,16 @@ impl Level {
         }
     }
 
-    /// Finds a level by name. Spaces and underscores count as hyphens.
+    /// Finds a level by any of Elle's names for it. Spaces and underscores count as hyphens.
     pub fn named(name: &str) -> Result<Level, HistoryError> {
-        match name.replace([' ', '_'], "-").as_str() {
-            "strict-serializable" => Ok(Linearizable),
+        match name.trim_start_matches(':').replace([' ', '_'], "-").as_str() {
+            "strict-serializable" | "strong-serializable" | "PL-SS" => Ok(Linearizable),
             "sequential" => Ok(StrongSessionSerializable),
+            // Adya's repeatable read only differs in reads by predicate, which no model has.
+            "conflict-serializable" | "PL-3" | "repeatable-read" | "PL-2.99" => Ok(Serializable),
+            "PL-SI" => Ok(SnapshotIsolation),
+            "strong-session-PL-2" => Ok(StrongSessionReadCommitted),
+            "PL-2" => Ok(ReadCommitted),
             wanted => {
                 let level = Level::ALL.into_iter().find(|level| level.name() == wanted);
                 level.ok_or_else(|| HistoryError::NoLevel(name.to_owned()))

@@ -225,6 +225,7 @@ fn explain(table: &Table<'_>, level: Level, mut finding: Finding) -> Violation {
         contradiction: kept.iter().map(|&index| table.transactions[index].operation.clone()).collect(),
         anomaly: Some(worst.anomaly),
         reasons: worst.reasons,
+        caveat: visibility::caveat(level, table, &kept),
         ..Violation::default()
     }
 }

@@ -67,7 +67,7 @@ mod tests {
         let step = Step::read(b"l6:append1:xi12ee").unwrap();
         assert_eq!(
             (step.action, show(step.key), step.value.map(show)),
-            (Action::Append, "x".into(), Some("12".into()))
+            (Action::Append, "\"x\"".into(), Some("12".into()))
         );
         assert_eq!(Step::read(b"l4:read1:xe").unwrap().value, None);
         for bad in [&b""[..], b"l", b"l5:write1:xe", b"l4:drop1:xe", b"l9:readx", b"l4:read1:xeX"] {

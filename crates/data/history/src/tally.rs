@@ -122,17 +122,18 @@ fn accesses<'a>(
 /// every claim counts.
 pub fn reads_after_writes(history: &History) -> u64 {
     let has_only_claims = history.operations().all(|operation| operation.kind == OperationKind::Cas);
-    let mut first_written: FxHashMap<&[u8], u64> = FxHashMap::default();
+    let mut first_written: FxHashMap<(&Option<Value>, &[u8]), u64> = FxHashMap::default();
     let mut count = 0;
     for operation in history.operations() {
         let (Outcome::Ok(results), Some(end)) = (&operation.outcome, operation.answered) else { continue };
         let (writes, reads) = accesses(history.model(), operation, results);
-        let is_written = |key| first_written.get(key).is_some_and(|at| *at < operation.called);
+        let is_written =
+            |key| first_written.get(&(&operation.object, key)).is_some_and(|at| *at < operation.called);
         count += u64::from(
             reads.into_iter().any(|(key, has_value)| has_value || has_only_claims || is_written(key)),
         );
         for key in writes {
-            first_written.entry(key).and_modify(|at| *at = end.min(*at)).or_insert(end);
+            first_written.entry((&operation.object, key)).and_modify(|at| *at = end.min(*at)).or_insert(end);
         }
     }
     count

@@ -15,7 +15,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use crate::order::find_order;
 use crate::search::OutOfBudget;
 use crate::steps::{Action, Step};
-use crate::value::{items, show};
+use crate::value::{items, show_name as show};
 use crate::{Budget, History, Model, Operation, Outcome, Value, Verdict, Violation};
 use graph::{Cycle, Graph};
 

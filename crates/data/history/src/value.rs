@@ -76,6 +76,10 @@ pub(crate) fn text(bytes: &[u8]) -> Option<&[u8]> {
     bytes[0].is_ascii_digit().then(|| &bytes[colon + 1..])
 }
 
+pub(crate) fn list(items: &[&[u8]]) -> Value {
+    [b"l", &items.concat()[..], b"e"].concat().into()
+}
+
 /// The digits of a number as `splay.benc` writes them, if a text is what Lua's `tostring` gives for a number.
 fn number(text: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(text).ok()?;
@@ -150,19 +154,68 @@ fn length(bytes: &[u8]) -> Option<usize> {
     }
 }
 
-/// A value for people.
+/// A value as a Lua literal, such as `{ age = 30, city = "Berne" }`.
 pub fn show(value: &[u8]) -> String {
-    match value.first() {
-        None | Some(b'n') => "nil".to_owned(),
-        Some(b't') => "true".to_owned(),
-        Some(b'f') => "false".to_owned(),
-        Some(b'i') => String::from_utf8_lossy(&value[1..value.len() - 1]).into_owned(),
-        Some(b'l') => {
-            let items = items(value).unwrap_or_default();
-            format!("{{{}}}", items.into_iter().map(show).collect::<Vec<_>>().join(", "))
+    let table = |entries: Vec<String>| {
+        if entries.is_empty() { "{}".to_owned() } else { format!("{{ {} }}", entries.join(", ")) }
+    };
+    match value {
+        [] | b"n" => "nil".to_owned(),
+        b"t" => "true".to_owned(),
+        b"f" => "false".to_owned(),
+        b"inane" => "0/0".to_owned(),
+        [b'i', digits @ .., b'e'] => String::from_utf8_lossy(digits).replace("inf", "math.huge"),
+        [b'l', items @ .., b'e'] => table(split_items(items).into_iter().map(show).collect()),
+        [b'd', entries @ .., b'e'] => {
+            let field = |entry: &[&[u8]]| match text(entry[0]) {
+                Some(name) if is_identifier(name) => format!("{} = {}", name.escape_ascii(), show(entry[1])),
+                _ => format!("[{}] = {}", show(entry[0]), show(entry[1])),
+            };
+            table(split_items(entries).chunks_exact(2).map(field).collect())
         }
-        _ => String::from_utf8_lossy(text(value).unwrap_or(value)).into_owned(),
+        _ => quote(text(value).unwrap_or(value)),
     }
+}
+
+/// As in a Lua table, a key that is an identifier needs no quotes.
+pub fn show_key(key: &[u8]) -> String {
+    match text(key) {
+        Some(name) if is_identifier(name) => name.escape_ascii().to_string(),
+        _ => show(key),
+    }
+}
+
+/// Like [`show`], but a string never has quotes. This is for names in sentences.
+pub(crate) fn show_name(value: &[u8]) -> String {
+    let literal = show(value);
+    match literal.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
+        Some(name) if !name.is_empty() => name.to_owned(),
+        _ => literal,
+    }
+}
+
+fn is_identifier(name: &[u8]) -> bool {
+    const KEYWORDS: &str = "and break do else elseif end false for function goto if in local nil not or \
+                            repeat return then true until while";
+    name.first().is_some_and(|first| !first.is_ascii_digit())
+        && name.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'_')
+        && !KEYWORDS.split(' ').any(|keyword| keyword.as_bytes() == name)
+}
+
+fn quote(bytes: &[u8]) -> String {
+    let escaped = |bytes: &[u8]| bytes.iter().map(|byte| format!("\\{byte:03}")).collect::<String>();
+    let mut literal = String::from('"');
+    for chunk in bytes.utf8_chunks() {
+        for character in chunk.valid().chars() {
+            match character {
+                '"' | '\\' | '\n' | '\r' | '\t' => literal.extend(character.escape_default()),
+                _ if character.is_control() => literal += &escaped(character.to_string().as_bytes()),
+                _ => literal.push(character),
+            }
+        }
+        literal += &escaped(chunk.invalid());
+    }
+    literal + "\""
 }
 
 #[cfg(test)]
@@ -200,6 +253,16 @@ mod tests {
         for bad in [&b""[..], b"l", b"l5:abe", b"lei1e", b"i1e"] {
             assert_eq!(items(bad), None, "{}", String::from_utf8_lossy(bad));
         }
-        assert_eq!(show(b"li1e1:atfe"), "{1, a, true, false}");
+    }
+
+    #[test]
+    fn values_are_shown_as_lua_literals() {
+        assert_eq!(show(b"d3:agei30e4:city5:Bernee"), r#"{ age = 30, city = "Berne" }"#);
+        assert_eq!(show(b"li1.5e1:atflei-infeinanee"), r#"{ 1.5, "a", true, false, {}, -math.huge, 0/0 }"#);
+        assert_eq!(
+            show(b"di7et3:end0:3:a bde1:_ne"),
+            r#"{ [7] = true, ["end"] = "", ["a b"] = {}, _ = nil }"#
+        );
+        assert_eq!(show(b"8:\"\\\n\x1b1\xff\xc3\xa9"), r#""\"\\\n\0271\255é""#);
     }
 }

@@ -41,4 +41,6 @@ pub struct Violation {
     pub anomaly: Option<&'static str>,
     /// With an anomaly: why, with the operations numbered from 1.
     pub reasons: Vec<String>,
+    /// How the level is stricter than another definition with the same name, if that may matter here.
+    pub caveat: Option<&'static str>,
 }

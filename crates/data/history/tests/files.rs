@@ -1,17 +1,17 @@
 //! Reading and writing Jepsen's histories.
 
-use splay_history::jepsen::{ReadOptions, read, write};
+use splay_history::jepsen::{ReadOptions, keys, read, write};
 use splay_history::{Budget, History, Level, Model, Phase, Verdict, check};
 
-use super::random::{Plan, history, honest};
+use super::random::{Plan, falsify, history, honest};
 use super::{Random, is_fine, value};
 
-fn verdict_with(text: &str, options: &ReadOptions) -> Result<(Model, usize, bool), String> {
+pub fn verdict_with(text: &str, options: &ReadOptions) -> Result<(Model, usize, bool), String> {
     let history = read(text.as_bytes(), options).map_err(|error| error.to_string())?.history;
     Ok((history.model(), history.operations().count(), is_fine(&history)))
 }
 
-fn verdict(text: &str) -> Result<(Model, usize, bool), String> {
+pub fn verdict(text: &str) -> Result<(Model, usize, bool), String> {
     verdict_with(text, &ReadOptions::default())
 }
 
@@ -54,7 +54,7 @@ fn json_comes_in_lines_or_an_array() {
 }
 
 /// Each line is a function, the value of its invocation and the value of its completion.
-fn edn(operations: &[[&str; 3]]) -> String {
+pub fn edn(operations: &[[&str; 3]]) -> String {
     let events = |[f, called, result]: &[&str; 3]| {
         format!(
             "{{:process 0 :type :invoke :f :{f} :value {called}}}\n{{:process 0 :type :ok :f :{f} :value {result}}}\n"
@@ -82,15 +82,6 @@ fn the_model_follows_from_the_operations() {
     assert!(verdict(&ambiguous).unwrap_err().contains("pass `--model map` or `--model register`"));
     let options = ReadOptions { model: Some(Model::Map), initial: None };
     assert_eq!(verdict_with(&ambiguous, &options), Ok((Model::Map, 2, true)));
-}
-
-#[test]
-fn a_register_can_have_an_initial_value() {
-    let options = ReadOptions { model: None, initial: Some("0".to_owned()) };
-    for text in [edn(&[["read", "nil", "0"]]), edn(&[["read", "[:x nil]", "[:x 0]"]])] {
-        assert!(!verdict(&text).unwrap().2);
-        assert!(verdict_with(&text, &options).unwrap().2);
-    }
 }
 
 #[test]
@@ -122,17 +113,17 @@ fn an_error_names_its_line() {
         (format!("{first}{{:process 0 :type :done}}"), "2: `type` is done"),
         (format!("{first}{{:type :ok}}"), "2: the operation has no `process`"),
         (
-            format!("{first}{{:process 1 :type :invoke :f :transfer}}"),
-            "2: a register has no operation `transfer`",
+            format!("{first}{{:process 1 :type :invoke :f :rename}}"),
+            "2: a register has no operation `rename`",
         ),
         (
-            edn(&[["add", "1", "1"], ["read", "nil", "1"]]),
-            "4: the value of `read` is 1, but must be a set's elements",
+            edn(&[["add", "1", "1"], ["read", "nil", ":a"]]),
+            "4: the value of `read` is a, but must be a set's elements",
         ),
         (edn(&[["txn", "[[:r :x nil]]", "nil"]]), "2: the transaction succeeded, but has no `value`"),
-        (edn(&[["txn", "[[:append :x 1]]", "[[:append :x 2]]"]]), "2: {{append, x, 2}} doesn't match"),
-        (edn(&[["read", "[2 nil]", "[1 5]"]]), "2: {1, 5} doesn't match"),
-        (edn(&[["txn", "[[:inc :x 1]]", "[[:inc :x 1]]"]]), "2: the transaction is {{inc, x, 1}}"),
+        (edn(&[["txn", "[[:append :x 1]]", "[[:append :x 2]]"]]), r#"2: { { "append", "x", 2 } } doesn't"#),
+        (edn(&[["read", "[2 nil]", "[1 5]"]]), "2: { 1, 5 } doesn't match"),
+        (edn(&[["txn", "[[:inc :x 1]]", "[[:inc :x 1]]"]]), r#"2: the transaction is { { "inc","#),
         (format!("[{json}\n{json}]"), "2: expected `,` or `]`"),
         (format!("[{json},\n{{\"process\":\n}}]"), "3: invalid JSON: expected value"),
         (
@@ -149,7 +140,7 @@ fn an_error_names_its_line() {
     assert_eq!(read(b"\n\xff", &ReadOptions::default()).unwrap_err().line, 2);
 }
 
-fn written(history: &History) -> String {
+pub fn written(history: &History) -> String {
     let mut file = Vec::new();
     write(history, Level::Linearizable, &[], &mut file).unwrap();
     String::from_utf8(file).unwrap()
@@ -175,6 +166,40 @@ fn every_model_survives_writing_and_reading() {
             }
         }
     }
+}
+
+#[test]
+fn a_map_holds_if_the_file_of_each_key_does() {
+    let mut counts = [0, 0];
+    for seed in 0..100 {
+        let mut random = Random(seed);
+        let plan = Plan { clients: 3, operations: 20, unknown: 8, repeats: false };
+        let mut events = honest(Model::Map, &plan, &mut random);
+        falsify(&mut events, &mut random);
+        let map = history(Model::Map, &events);
+        let (mut operations, mut all_hold) = (0, true);
+        for key in keys(&map, Level::Linearizable) {
+            let mut file = Vec::new();
+            key.write(&[], &mut file).unwrap();
+            let text = String::from_utf8(file).unwrap().replace(r#""model""#, r#""ignored""#);
+            let (model, count, holds) = verdict(&text).unwrap();
+            assert_eq!(model, Model::Register, "{text}");
+            operations += count;
+            all_hold &= holds;
+        }
+        assert_eq!((operations, all_hold), (map.operations().count(), is_fine(&map)), "seed {seed}");
+        counts[usize::from(all_hold)] += 1;
+    }
+    assert!(counts.iter().all(|count| *count > 10), "{counts:?}");
+}
+
+#[test]
+fn a_dequeue_from_an_empty_queue_is_written_as_a_failure() {
+    // Release 0.7.0 wrote it as a success, which Jepsen takes for an element that nobody has enqueued.
+    let old = edn(&[["enqueue", "1", "1"], ["dequeue", "nil", "nil"]]);
+    let new = written(&read(old.as_bytes(), &ReadOptions::default()).unwrap().history);
+    assert!(new.contains(r#""type":"fail","f":"dequeue","value":null"#), "{new}");
+    assert_eq!([verdict(&old), verdict(&new)], [Ok((Model::Queue, 2, false)), Ok((Model::Queue, 2, false))]);
 }
 
 #[test]

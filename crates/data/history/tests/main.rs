@@ -2,6 +2,7 @@
 
 mod anomalies;
 mod files;
+mod foreign;
 mod large;
 mod levels;
 mod random;
@@ -73,8 +74,9 @@ pub fn by_definition(history: &History) -> bool {
     search(history.model(), &history.operations().collect::<Vec<_>>(), &State::new())
 }
 
-fn text(value: &[u8]) -> String {
-    splay_history::show(value)
+/// A value without quotes, and without spaces inside its braces.
+pub fn text(value: &[u8]) -> String {
+    splay_history::show(value).replace('"', "").replace("{ ", "{").replace(" }", "}")
 }
 
 /// Applies an operation; false: it cannot have had its result.

@@ -106,7 +106,7 @@ fn operation(model: Model, fresh: usize, random: &mut Random) -> (&'static str, 
 
 /// Executes an operation, and returns its results.
 fn perform(model: Model, Open { name, arguments, .. }: &Open, state: &mut State) -> Vec<Value> {
-    let text = |index: usize| splay_history::show(&arguments[index]);
+    let text = |index: usize| crate::text(&arguments[index]);
     let key = if model == Model::Map { text(0) } else { String::new() };
     let last = || text(arguments.len() - 1);
     let held = state.entry(key).or_default();
@@ -133,7 +133,7 @@ fn perform(model: Model, Open { name, arguments, .. }: &Open, state: &mut State)
         }
         _ => {
             let steps = arguments.iter().map(|step| {
-                let step = splay_history::show(step);
+                let step = crate::text(step);
                 let words: Vec<&str> = step.trim_matches(['{', '}']).split(", ").collect();
                 let held = state.entry(words[1].to_owned()).or_default();
                 match (words[0], model) {
@@ -157,7 +157,7 @@ fn list(words: &[&str], last: &str) -> Value {
 }
 
 /// Replaces the result of an operation by that of another one of the same kind.
-fn falsify(events: &mut Events, random: &mut Random) {
+pub fn falsify(events: &mut Events, random: &mut Random) {
     let answers: Vec<usize> = (0..events.len())
         .filter(|&at| matches!(&events[at].1, Phase::Ok(results) if !results.is_empty()))
         .collect();

@@ -126,7 +126,7 @@ fn impossible_events_are_errors() {
         let mut refused = None;
         for event in events.split(", ") {
             let mut words = event.split(' ').map(value);
-            let name = splay_history::show(&words.next().unwrap());
+            let name = crate::text(&words.next().unwrap());
             let phase = match name.as_str() {
                 "ok" => Phase::Ok(words.collect()),
                 _ => Phase::Invoke { name, arguments: words.collect() },

@@ -1,9 +1,12 @@
-//! histories/NAME.json: each history in Jepsen's format, for other checkers and for `splay check`.
+//! histories/NAME.json: each history in Jepsen's format, for other checkers and for `splay check`. Knossos only checks
+//! one register at a time, so each key of a linearizable map also gets a file, histories/NAME/KEY.json.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::io::{self, Write};
+use std::time::Duration;
 
-use splay_history::jepsen;
+use splay_history::jepsen::{self, KeyHistory};
 use splay_report::event::Event;
 
 use crate::reporter::{Reporter, ReporterError};
@@ -15,6 +18,9 @@ pub const HISTORIES: &str = "histories";
 
 /// For all of a run's histories together, which is enough for about 250,000 small operations.
 const MAX_BYTES: usize = 64 << 20;
+
+/// Every run of an experiment pays for these files, and a cluster's file system often limits their number.
+const MAX_KEY_FILES: usize = 1_000;
 
 /// Leaves room for a number and the extension in a file name of 255 bytes.
 const MAX_NAME_BYTES: usize = 200;
@@ -41,7 +47,7 @@ impl Write for Bounded {
 }
 
 /// Percent-encodes whatever could mean something in a path. `number` keeps shortened names apart.
-fn file_name(history: &str, number: usize) -> String {
+fn file_stem(history: &str, number: usize) -> String {
     let mut name = String::new();
     for byte in history.bytes() {
         if byte.is_ascii_alphanumeric() || b"-_ ".contains(&byte) {
@@ -54,7 +60,7 @@ fn file_name(history: &str, number: usize) -> String {
         name.truncate(MAX_NAME_BYTES);
         write!(name, "~{number}").expect("to a string");
     }
-    name + ".json"
+    name
 }
 
 impl Reporter for HistoryFiles {
@@ -76,7 +82,39 @@ impl Reporter for HistoryFiles {
                 continue;
             }
             limit -= file.bytes.len();
-            self.0.write_below(HISTORIES, &file_name(name, number), &file.bytes)?;
+            let stem = file_stem(name, number);
+            self.0.write_below(HISTORIES, &format!("{stem}.json"), &file.bytes)?;
+            let keys = jepsen::keys(&history, recorded.level);
+            if keys.len() > MAX_KEY_FILES {
+                warnings::note(&format!(
+                    "the history `{name}` has more than {MAX_KEY_FILES} keys, so they weren't saved as separate files"
+                ));
+                continue;
+            }
+            self.write_keys(&stem, &keys, &times)?;
+        }
+        Ok(())
+    }
+}
+
+impl HistoryFiles {
+    /// Together, these files are about as large as the whole map's, so they need no limit of their own.
+    fn write_keys(
+        &self,
+        folder: &str,
+        keys: &[KeyHistory<'_>],
+        times: &[Duration],
+    ) -> Result<(), ReporterError> {
+        let mut stems = BTreeSet::new();
+        for (number, key) in (1..).zip(keys) {
+            let mut stem = file_stem(&key.name, number);
+            // Different keys can look the same, like `true` and "true", and some file systems ignore case.
+            if !stems.insert(stem.to_lowercase()) {
+                write!(stem, "~{number}").expect("to a string");
+            }
+            let mut bytes = Vec::new();
+            key.write(times, &mut bytes).expect("to a vector");
+            self.0.write_below(HISTORIES, &format!("{folder}/{stem}.json"), &bytes)?;
         }
         Ok(())
     }
@@ -88,10 +126,7 @@ mod tests {
 
     #[test]
     fn a_name_stays_inside_its_folder() {
-        assert_eq!(
-            ["my store", "../x", ""].map(|name| file_name(name, 3)),
-            ["my store.json", "%2E%2E%2Fx.json", "~3.json"]
-        );
-        assert_eq!(file_name(&"é".repeat(500), 12).len(), MAX_NAME_BYTES + "~12.json".len());
+        assert_eq!(["my store", "../x", ""].map(|name| file_stem(name, 3)), ["my store", "%2E%2E%2Fx", "~3"]);
+        assert_eq!(file_stem(&"é".repeat(500), 12).len(), MAX_NAME_BYTES + "~12".len());
     }
 }

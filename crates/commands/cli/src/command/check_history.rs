@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use clap::Args;
 use splay_common::failure::{Failure, STATUS_UNDECIDED};
-use splay_history::jepsen::{self, HistoryFile, MAX_FILE_BYTES, ReadOptions};
+use splay_history::jepsen::{self, HistoryFile, MAX_FILE_BYTES, ReadOptions, Remark};
 use splay_history::{Level, Model, Operation, Tally, Verdict, check_at};
 use splay_model::quantity::positive_duration;
 use splay_report::checks::{Check, CheckKind, CheckState, Gap};
 use splay_report::evidence::Evidence;
 use splay_reporters::check_results::budget;
 use splay_reporters::histories::{Strength, call_and_result, describe_violation};
+use splay_reporters::warnings;
 
 const DEFAULT_CHECK_TIME: Duration = Duration::from_secs(10);
 
@@ -31,7 +32,7 @@ pub struct HistoryOptions {
     /// register, map, set, queue, append or registers [default: inferred from the operations].
     #[arg(long, value_name = "MODEL", value_parser = model)]
     model: Option<Model>,
-    /// The value that a register or each key starts with, for checking linearizability [default: nil].
+    /// What the object or each key starts with, such as 0 for a register or '[1 2]' for a set, queue or list [default: nil].
     #[arg(long, value_name = "VALUE")]
     initial: Option<String>,
     /// Time limit for searching each history [default: 10s].
@@ -103,11 +104,13 @@ fn read(path: &Path, options: &HistoryOptions) -> Result<HistoryFile, Failure> {
 }
 
 fn judge(path: &Path, options: &HistoryOptions) -> Result<Check, Failure> {
-    let HistoryFile { history, level, lines, processes, has_invocations } = read(path, options)?;
+    let HistoryFile { history, level, lines, processes, has_invocations, remark } = read(path, options)?;
     let (name, level) = (path.display().to_string(), options.level.or(level).unwrap_or_default());
     level.accepts(history.model()).map_err(|error| Failure::Usage(format!("{name}: {error}")))?;
-    if options.initial.is_some() && level != Level::Linearizable {
-        return Err(Failure::Usage("--initial only works at the level linearizable".to_owned()));
+    match remark {
+        Some(Remark::Note(text)) => warnings::note(&format!("{name}: {text}")),
+        Some(Remark::Warning(text)) => warnings::warn(&format!("{name}: {text}")),
+        None => {}
     }
     let format = |operation: &Operation| {
         let place = match lines[operation.called as usize - 1] {

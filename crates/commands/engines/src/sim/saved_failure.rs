@@ -52,10 +52,21 @@ pub fn record(
     for file in read_list(&run)? {
         results.write_below(FOLDER, &file.name, &read_file(&run.join(FOLDER).join(&file.name))?)?;
     }
-    for file in std::fs::read_dir(run.join(HISTORIES)).into_iter().flatten().flatten() {
-        results.write_below(HISTORIES, &file.file_name().to_string_lossy(), &read_file(&file.path())?)?;
-    }
+    copy_histories(&run.join(HISTORIES), "", results)?;
     Ok(exits.first().and_then(ExitStatus::code) == Some(STATUS_INSTANCE_FAILED.into()))
+}
+
+/// `prefix` is the folder's path below the histories.
+fn copy_histories(folder: &Path, prefix: &str, results: &Results) -> Result<(), Failure> {
+    for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        let name = format!("{prefix}{}", entry.file_name().to_string_lossy());
+        if entry.path().is_dir() {
+            copy_histories(&entry.path(), &format!("{name}/"), results)?;
+        } else {
+            results.write_below(HISTORIES, &name, &read_file(&entry.path())?)?;
+        }
+    }
+    Ok(())
 }
 
 /// The report of the search that has saved this script for this seed.

@@ -1,8 +1,10 @@
 //! Writes a history as a JSON array with one event on each line.
 //!
 //! A Jepsen process does one thing at a time, and is never used again after an unknown outcome. So a session may need several
-//! processes, and the extra field `session` ties them together.
+//! processes, and the extra field `session` ties them together. Knossos only checks one register, so a map can also be
+//! written [key by key](keys).
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::time::Duration;
 
@@ -10,12 +12,45 @@ use rustc_hash::FxHashMap;
 
 use crate::model::{answered, elements};
 use crate::steps::{Action, Step};
-use crate::value::{items, split_items, text};
+use crate::value::{items, show_name, split_items, text};
 use crate::{History, Level, Model, Operation, OperationKind, Outcome, Value};
 
 /// `times` has the time of each event, or is empty.
 pub fn write(history: &History, level: Level, times: &[Duration], out: &mut impl Write) -> io::Result<()> {
-    let operations = history.all();
+    write_operations(&Vec::from_iter(history.all()), history.model(), level, times, out)
+}
+
+/// The operations on one key of a map.
+pub struct KeyHistory<'a> {
+    pub name: String,
+    operations: Vec<&'a Operation>,
+}
+
+impl KeyHistory<'_> {
+    /// Writes them as the history of a register. `times` are those of the whole map.
+    pub fn write(&self, times: &[Duration], out: &mut impl Write) -> io::Result<()> {
+        write_operations(&self.operations, Model::Register, Level::Linearizable, times, out)
+    }
+}
+
+/// Splits a map into its keys. There are none for other models, or for weaker levels, at which keys aren't independent.
+pub fn keys(history: &History, level: Level) -> Vec<KeyHistory<'_>> {
+    let mut keys: BTreeMap<&Value, Vec<&Operation>> = BTreeMap::new();
+    if history.model() == Model::Map && level == Level::Linearizable {
+        for operation in history.all() {
+            keys.entry(&operation.arguments[0]).or_default().push(operation);
+        }
+    }
+    keys.into_iter().map(|(key, operations)| KeyHistory { name: show_name(key), operations }).collect()
+}
+
+fn write_operations(
+    operations: &[&Operation],
+    model: Model,
+    level: Level,
+    times: &[Duration],
+    out: &mut impl Write,
+) -> io::Result<()> {
     let mut events = Vec::new();
     for (index, operation) in operations.iter().enumerate() {
         events.extend([(operation.called, index), (operation.ended.unwrap_or(u64::MAX), index)]);
@@ -25,13 +60,12 @@ pub fn write(history: &History, level: Level, times: &[Duration], out: &mut impl
     let (mut process_of, mut processes) = (vec![0; operations.len()], 0..);
     out.write_all(b"[")?;
     for (number, (at, index)) in events.into_iter().enumerate() {
-        let operation = &operations[index];
+        let operation = operations[index];
         let idle = idle.entry(operation.session).or_default();
+        let failure = as_failure(operation).filter(|_| at != operation.called);
         let (kind, results) = match &operation.outcome {
             _ if at == operation.called => ("invoke", None),
-            Outcome::Ok(results) if operation.kind == OperationKind::Cas && !answered(results) => {
-                ("fail", None)
-            }
+            _ if failure.is_some() => ("fail", None),
             Outcome::Ok(results) => ("ok", Some(&results[..])),
             Outcome::Failed => ("fail", None),
             Outcome::Unknown => ("info", None),
@@ -41,7 +75,7 @@ pub fn write(history: &History, level: Level, times: &[Duration], out: &mut impl
             "info" => {}
             _ => idle.push(process_of[index]),
         }
-        let (function, value) = function_and_value(history.model(), operation, results);
+        let (function, value) = function_and_value(model, operation, results);
         let (separator, process) = (if number == 0 { "" } else { ",\n" }, process_of[index]);
         write!(
             out,
@@ -51,16 +85,25 @@ pub fn write(history: &History, level: Level, times: &[Duration], out: &mut impl
             write!(out, r#","time":{}"#, time.as_nanos())?;
         }
         write!(out, r#","node":{},"session":{}"#, operation.client, operation.session)?;
-        // Jepsen reports a comparison that didn't match as a failure, which says less.
-        if kind == "fail" && operation.outcome != Outcome::Failed {
-            out.write_all(br#","mismatch":true"#)?;
+        if let Some(field) = failure {
+            write!(out, r#","{field}":true"#)?;
         }
         if number == 0 {
-            write!(out, r#","model":"{}","level":"{}""#, history.model().name(), level.name())?;
+            write!(out, r#","model":"{}","level":"{}""#, model.name(), level.name())?;
         }
         out.write_all(b"}")?;
     }
     out.write_all(b"]\n")
+}
+
+/// Jepsen reports some results as failures, which says less. Returns the extra field that marks such a result.
+fn as_failure(operation: &Operation) -> Option<&'static str> {
+    let Outcome::Ok(results) = &operation.outcome else { return None };
+    match operation.kind {
+        OperationKind::Cas if !answered(results) => Some("mismatch"),
+        OperationKind::Dequeue if results.first().is_none_or(|value| value.is_empty()) => Some("empty"),
+        _ => None,
+    }
 }
 
 fn array(items: impl IntoIterator<Item = String>) -> String {
@@ -72,7 +115,7 @@ fn function_and_value(
     operation: &Operation,
     results: Option<&[Value]>,
 ) -> (&'static str, String) {
-    let (key, arguments) = operation.arguments.split_at(usize::from(model == Model::Map));
+    let (key, arguments) = operation.arguments.split_at(usize::from(operation.key().is_some()));
     let first = |values: &[Value]| json(values.first().map_or(&[], |value| value));
     let (function, value) = match operation.kind {
         OperationKind::Txn => {
@@ -102,7 +145,7 @@ fn function_and_value(
             (operation.kind.name(), first(arguments))
         }
     };
-    (function, if key.is_empty() { value } else { array([first(key), value]) })
+    (function, if model == Model::Map { array([first(key), value]) } else { value })
 }
 
 /// Different values have to remain different. What JSON can't express becomes an object that contains its encoding.

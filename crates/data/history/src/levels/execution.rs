@@ -122,7 +122,7 @@ impl<'a> Resolver<'a> {
             (Seen::AnythingBut(_), _) => {
                 (keys.get(&key).copied(), self.table.keys[key as usize].writes.len())
             }
-            (_, Some(failed)) if entry.writes.is_empty() && !entry.bytes.is_empty() => {
+            (_, Some(failed)) if entry.writes.is_empty() && !entry.is_initial => {
                 (self.position(failed).map(|_| 1), 1)
             }
             _ => (values.get(&value).copied(), entry.writes.len()),
@@ -141,10 +141,8 @@ impl<'a> Resolver<'a> {
         let value = seen.values()[slot.element];
         let entry = &self.table.values[value as usize];
         let (writes, may_be_initial, excluded) = match seen {
-            Seen::AnythingBut(_) => {
-                (&self.table.keys[*key as usize].writes, !entry.bytes.is_empty(), Some(value))
-            }
-            _ => (&entry.writes, entry.bytes.is_empty(), None),
+            Seen::AnythingBut(_) => (&self.table.keys[*key as usize].writes, !entry.is_initial, Some(value)),
+            _ => (&entry.writes, entry.is_initial, None),
         };
         let end = reader.operation.answered.unwrap_or(reader.operation.called);
         let begun = |write: &WriteStep| self.table.transactions[write.transaction].operation.called < end;

@@ -6,7 +6,7 @@ use super::label;
 use crate::OperationKind::{Cas, Delete, Get, Put, Read, Txn, Write};
 use crate::model::answered;
 use crate::steps::{Action, Step};
-use crate::value::{NIL, show, split_items};
+use crate::value::{NIL, show, show_name, split_items};
 use crate::{History, Model, Operation, Outcome};
 
 /// Indices into [`Table::keys`] and [`Table::values`].
@@ -28,11 +28,15 @@ pub(super) struct Key<'a> {
     name: &'a [u8],
     /// The writes that haven't failed, in the order of their calls.
     pub(super) writes: Vec<WriteStep>,
+    /// The initial value or elements, if the history has any.
+    initial: Vec<ValueId>,
 }
 
 /// A value of one key, or an element of one list.
 pub(super) struct KeyValue<'a> {
-    pub(super) bytes: &'a [u8],
+    bytes: &'a [u8],
+    /// A register has this value before any write.
+    pub(super) is_initial: bool,
     pub(super) writes: Vec<WriteStep>,
     pub(super) failed_writer: Option<usize>,
 }
@@ -89,18 +93,15 @@ impl<'a> Table<'a> {
             key_ids: FxHashMap::default(),
             value_ids: FxHashMap::default(),
         };
-        for operation in history.all() {
-            let mut transaction = Transaction {
-                operation,
-                reads: Vec::new(),
-                writes: Vec::new(),
-                inconsistent_reads: Vec::new(),
-            };
-            if operation.kind == Txn {
-                table.add_steps(&mut transaction);
-            } else {
-                table.add_single(&mut transaction, history.model());
+        let (setup, operations) = history.split_setup();
+        for operation in setup {
+            for (key, value) in table.transaction(operation, history.model()).writes {
+                table.keys[key as usize].initial.push(value);
+                table.values[value as usize].is_initial = !table.is_lists;
             }
+        }
+        for operation in operations {
+            let transaction = table.transaction(operation, history.model());
             table.index_writes(&transaction);
             table.size += transaction.size() as u64;
             table.transactions.push(transaction);
@@ -108,16 +109,28 @@ impl<'a> Table<'a> {
         table
     }
 
+    fn transaction(&mut self, operation: &'a Operation, model: Model) -> Transaction<'a> {
+        let mut transaction =
+            Transaction { operation, reads: Vec::new(), writes: Vec::new(), inconsistent_reads: Vec::new() };
+        if operation.kind == Txn {
+            self.add_steps(&mut transaction);
+        } else {
+            self.add_single(&mut transaction, model);
+        }
+        transaction
+    }
+
     fn key_id(&mut self, name: &'a [u8]) -> KeyId {
         *self.key_ids.entry(name).or_insert_with(|| {
-            self.keys.push(Key { name, writes: Vec::new() });
+            self.keys.push(Key { name, writes: Vec::new(), initial: Vec::new() });
             self.keys.len() as KeyId - 1
         })
     }
 
     fn value_id(&mut self, key: KeyId, bytes: &'a [u8]) -> ValueId {
         *self.value_ids.entry((key, bytes)).or_insert_with(|| {
-            self.values.push(KeyValue { bytes, writes: Vec::new(), failed_writer: None });
+            let is_initial = bytes == NIL && self.keys[key as usize].initial.is_empty();
+            self.values.push(KeyValue { bytes, is_initial, writes: Vec::new(), failed_writer: None });
             self.values.len() as ValueId - 1
         })
     }
@@ -166,9 +179,7 @@ impl<'a> Table<'a> {
             }
             let own = written.get(&key).map_or(&[][..], Vec::as_slice);
             if self.is_lists {
-                let elements = step.value.map_or(Vec::new(), |list| split_items(&list[1..list.len() - 1]));
-                let mut list: Vec<ValueId> =
-                    elements.into_iter().map(|bytes| self.value_id(key, bytes)).collect();
+                let mut list = self.appended_elements(key, step.value.unwrap_or(b"le"));
                 if list.ends_with(own) {
                     list.truncate(list.len() - own.len());
                     transaction.reads.push((key, Seen::List(list)));
@@ -184,6 +195,18 @@ impl<'a> Table<'a> {
                 }
             }
         }
+    }
+
+    /// The elements of a list that follow its initial ones. A list that lacks those counts as one value, which nobody wrote.
+    fn appended_elements(&mut self, key: KeyId, list: &'a [u8]) -> Vec<ValueId> {
+        let items = split_items(&list[1..list.len() - 1]);
+        let mut elements: Vec<ValueId> = items.into_iter().map(|item| self.value_id(key, item)).collect();
+        let initial = &self.keys[key as usize].initial;
+        if !elements.starts_with(initial) {
+            return vec![self.value_id(key, list)];
+        }
+        elements.drain(..initial.len());
+        elements
     }
 
     fn index_writes(&mut self, transaction: &Transaction<'a>) {
@@ -228,7 +251,7 @@ impl<'a> Table<'a> {
     }
 
     pub(super) fn key_name(&self, key: KeyId) -> String {
-        show(self.keys[key as usize].name)
+        show_name(self.keys[key as usize].name)
     }
 
     /// For example, `T2 read 5 from x`.

@@ -1,5 +1,5 @@
-//! Causal consistency with convergence (Bouajjani et al., 2017; Biswas and Enea, 2019), and the session guarantees (Terry et
-//! al., 1994).
+//! Causal consistency with convergence (Bouajjani et al., 2017; Biswas and Enea, 2019), and the session guarantees (Bailis et
+//! al., 2013).
 //!
 //! Each of these levels says which writes a read has to see, and all replicas have to settle conflicts by the same order of writes.
 //! So if a read has to see one write and returns another, the first comes before the second in that order. The level holds if these
@@ -15,7 +15,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::execution::{Execution, Observation};
 use super::graph::{Graph, Hop, Relation};
 use super::sessions::Sessions;
-use super::table::KeyId;
+use super::table::{KeyId, Table};
 use super::{Finding, Steps, Stop, isolation};
 use crate::Level::{self, Causal, MonotonicReads, MonotonicWrites, ReadYourWrites, WritesFollowReads};
 
@@ -88,6 +88,29 @@ pub(super) fn check(execution: &Execution<'_>, level: Level, steps: &mut Steps) 
         checker.check_reads(chains, &order, steps)?;
     }
     checker.arbitration.cycle().map_or(Ok(()), |cycle| Err(checker.explain_cycle(&cycle)))
+}
+
+/// Terry et al. (1994) first defined the session guarantees, in terms of each server's contents and its order of writes. A
+/// client's history shows neither, so our levels assume more. Says what, if it may be why these transactions are a violation.
+pub(super) fn caveat(level: Level, table: &Table<'_>, kept: &[usize]) -> Option<&'static str> {
+    let mut written = FxHashSet::default();
+    let mut has_overwrite = false;
+    for transaction in kept.iter().map(|&index| &table.transactions[index]) {
+        for (key, _) in &transaction.writes {
+            has_overwrite |= !written.insert((transaction.operation.session, *key));
+        }
+    }
+    match level {
+        MonotonicWrites | WritesFollowReads => Some(
+            "this level follows Bailis et al., and is stricter than Terry et al.'s, which lets a session miss an earlier \
+             write if it has moved to another server since it saw the later one",
+        ),
+        ReadYourWrites | MonotonicReads if has_overwrite && !table.is_lists => Some(
+            "this level follows Bailis et al., and is stricter than Terry et al.'s, which lets the servers order a \
+             session's later write before its earlier one",
+        ),
+        _ => None,
+    }
 }
 
 impl Checker<'_> {

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use petgraph::algo::{kosaraju_scc, toposort};
 use petgraph::graph::{DiGraph, NodeIndex};
 
-use crate::value::show;
+use crate::value::show_name as show;
 
 /// Why one transaction came before another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::graph::{Graph, Relation};
 use super::{Action, Contradiction, Key, Step, Transactions, Write};
-use crate::value::{count_items, show, split_items};
+use crate::value::{count_items, show_name as show, split_items};
 
 /// A list that a transaction saw, without what it had appended itself before.
 #[derive(Clone, Copy, PartialEq, Eq)]

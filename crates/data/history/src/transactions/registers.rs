@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 use super::graph::{Graph, Relation};
 use super::{Action, Contradiction, Key, Transactions};
 use crate::blocks::{Access, Conflict, blocks};
-use crate::value::show;
+use crate::value::show_name as show;
 
 /// The values of all registers, as far as their order is known.
 pub(super) struct Orders<'a> {

@@ -1,5 +1,6 @@
 //! The levels below linearizability.
 
+mod bayou;
 mod definitions;
 mod generated;
 mod hermitage;

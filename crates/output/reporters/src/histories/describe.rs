@@ -1,6 +1,6 @@
 //! Describes the operations of a history that contradict each other.
 
-use splay_history::{History, Level, Model, Operation, Outcome, Violation, show};
+use splay_history::{History, Level, Model, Operation, Outcome, Violation, show, show_key};
 
 /// Greatest number of operations in a list.
 pub(super) const MAX_OPERATIONS: usize = 12;
@@ -26,7 +26,8 @@ pub fn describe_violation(
     } else if is_transactional {
         format!("no serial order explains the {total} transactions{anomaly}")
     } else {
-        let part = why.part.as_ref().map_or(String::new(), |part| format!(" of {}", shown(part)));
+        let part =
+            why.part.as_ref().map_or(String::new(), |part| format!(" of {}", shortened(&show_key(part))));
         format!("the {}{part} is not linearizable ({total} operations)", model.name())
     };
     let mut list = |title: &str, operations: &[Operation], has_labels: bool| {
@@ -46,6 +47,9 @@ pub fn describe_violation(
         }
         explanation
             .extend(why.reasons.iter().take(MAX_LABELLED).map(|reason| format!("\n  because {reason}")));
+        if let Some(caveat) = why.caveat {
+            explanation.push_str(&format!("\n  note: {caveat}"));
+        }
         return explanation;
     }
     let last = &why.explained[why.explained.len().saturating_sub(MAX_OPERATIONS)..];
@@ -56,23 +60,29 @@ pub fn describe_violation(
 
 /// Formats an operation: `put(x, 1) -> ok`.
 pub fn call_and_result(operation: &Operation) -> String {
-    let arguments = operation.arguments.iter().map(|value| shown(value)).collect::<Vec<_>>().join(", ");
+    let mut arguments: Vec<String> = operation.arguments.iter().map(|value| shown(value)).collect();
+    if let Some(key) = operation.key() {
+        arguments[0] = shortened(&show_key(key));
+    }
     let result = match &operation.outcome {
         Outcome::Ok(results) if results.is_empty() => "ok".to_owned(),
         Outcome::Ok(results) => results.iter().map(|value| shown(value)).collect::<Vec<_>>().join(", "),
         Outcome::Unknown => "unknown".to_owned(),
         Outcome::Failed => "failed".to_owned(),
     };
-    format!("{}({arguments}) -> {result}", operation.kind.name())
+    format!("{}({}) -> {result}", operation.kind.name(), arguments.join(", "))
 }
 
 fn shown(value: &[u8]) -> String {
-    let text = show(value);
+    shortened(&show(value))
+}
+
+fn shortened(text: &str) -> String {
     let offset = |characters| text.char_indices().nth(characters).map_or(0, |(at, _)| at);
     match text.chars().count().checked_sub(SHOWN_CHARACTERS) {
-        None | Some(0) => text,
+        None | Some(0) => text.to_owned(),
         // It's the end of a list that says which appends a read has seen.
-        Some(excess) if value.starts_with(b"l") => {
+        Some(excess) if text.starts_with('{') => {
             let head = SHOWN_CHARACTERS / 4;
             format!("{}...{}", &text[..offset(head)], &text[offset(head + excess)..])
         }
