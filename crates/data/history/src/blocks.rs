@@ -3,10 +3,10 @@
 //! block. A block whose first answer is before the last call of another one comes first. Two blocks that must both come
 //! first contradict each other; otherwise some order explains all results (after Gibbons and Korach, 1997).
 
-/// What an operation or transaction did to the register. Values are numbered; 0 is the one before all writes.
+/// What an operation did to the register. Values are numbered; 0 is the one before all writes.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Access {
-    /// Index of the operation or transaction that made the access.
+    /// Index of the operation that made the access.
     pub(crate) place: usize,
     pub(crate) called: u64,
     /// `u64::MAX`: never.
@@ -18,8 +18,6 @@ pub(crate) struct Access {
 /// Accesses to values that follow each other without another one between.
 #[derive(Debug)]
 pub(crate) struct Block {
-    /// The writer of the first value; `None`: the value before all writes.
-    pub(crate) first: Option<Access>,
     /// For each value: its writer, if any, and those that only read it.
     pub(crate) values: Vec<(Option<Access>, Vec<Access>)>,
     /// The access with the first answer; 0 as its time: before all others.
@@ -38,25 +36,8 @@ impl Block {
     }
 }
 
-/// Accesses that contradict each other.
-#[derive(Debug)]
-pub(crate) enum Conflict {
-    /// The last two replaced the same value. The first one wrote it, if there are three.
-    LostUpdate(Vec<Access>),
-    /// Each replaced the value of another one of them.
-    Cycle(Vec<Access>),
-}
-
-impl Conflict {
-    pub(crate) fn accesses(&self) -> &[Access] {
-        match self {
-            Conflict::LostUpdate(accesses) | Conflict::Cycle(accesses) => accesses,
-        }
-    }
-}
-
-/// Joins accesses to blocks.
-pub(crate) fn blocks(accesses: &[Access], values: usize) -> Result<Vec<Block>, Conflict> {
+/// Joins accesses to blocks. The error has accesses that replaced the same value, or each other's values in a cycle.
+pub(crate) fn blocks(accesses: &[Access], values: usize) -> Result<Vec<Block>, Vec<Access>> {
     let mut writers: Vec<Option<Access>> = vec![None; values];
     for access in accesses {
         access.written.into_iter().for_each(|written| writers[written] = Some(*access));
@@ -68,7 +49,7 @@ pub(crate) fn blocks(accesses: &[Access], values: usize) -> Result<Vec<Block>, C
             (Some(read), Some(written)) => {
                 if let Some(other) = next[read].replace(written) {
                     let both = writers[other].into_iter().chain([*access]);
-                    return Err(Conflict::LostUpdate(writers[read].into_iter().chain(both).collect()));
+                    return Err(writers[read].into_iter().chain(both).collect());
                 }
             }
             (Some(read), None) => readers[read].push(*access),
@@ -94,11 +75,11 @@ pub(crate) fn blocks(accesses: &[Access], values: usize) -> Result<Vec<Block>, C
         if value == 0 {
             answered.answered = 0;
         }
-        blocks.push(Block { first: writers[value], answered, called, values: joined });
+        blocks.push(Block { answered, called, values: joined });
     }
     let left: Vec<Access> =
         (1..values).filter(|&value| !is_joined[value]).filter_map(|value| writers[value]).collect();
-    if left.is_empty() { Ok(blocks) } else { Err(Conflict::Cycle(left)) }
+    if left.is_empty() { Ok(blocks) } else { Err(left) }
 }
 
 /// Finds accesses whose order in their block contradicts time.

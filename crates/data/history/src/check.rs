@@ -1,18 +1,18 @@
 //! Decides whether a history is linearizable. Independent parts of an object are checked separately: first for known
-//! patterns of violations, then with a search.
+//! patterns of violations, then with a search. Transactions that write unique values go to [`crate::levels`] instead.
 
 use std::collections::BTreeMap;
 
 use crate::OperationKind::Cas;
 use crate::order::find_order;
 use crate::search::{OutOfBudget, observed, written};
-use crate::{Budget, History, Model, Operation, Outcome, Value, Verdict, Violation};
+use crate::{Budget, History, Operation, Outcome, Value, Verdict, Violation};
 
 /// Checks a history.
 pub fn check(history: &History, budget: Budget) -> Verdict {
     let model = history.model();
-    if matches!(model, Model::Append | Model::Registers) {
-        return crate::transactions::check(history, budget);
+    if let Some(verdict) = crate::levels::check_strictly(history, budget) {
+        return verdict;
     }
     let whole = history.operations().any(|operation| operation.arguments.is_empty());
     let mut parts: BTreeMap<(Option<Value>, Option<Value>), Vec<&Operation>> = BTreeMap::new();

@@ -234,11 +234,6 @@ impl History {
         History { operations, events: self.events.min(end), setup: self.setup, ..History::new(self.model) }
     }
 
-    /// The operations that had no effect.
-    pub(crate) fn failed(&self) -> impl Iterator<Item = &Operation> {
-        self.operations.iter().filter(|operation| operation.outcome == Outcome::Failed)
-    }
-
     /// Number of events.
     pub fn events(&self) -> u64 {
         self.events

@@ -111,7 +111,7 @@ impl Level {
         match self {
             StrongSessionReadCommitted | SnapshotIsolation | Serializable => &[ReadCommitted],
             StrongSessionSnapshotIsolation => &[ReadCommitted, SnapshotIsolation],
-            StrongSessionSerializable => &[ReadCommitted, Serializable],
+            StrongSessionSerializable | Linearizable => &[ReadCommitted, Serializable],
             _ => &[],
         }
     }

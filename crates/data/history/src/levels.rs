@@ -1,8 +1,9 @@
-//! Checks the levels below linearizability.
+//! Checks transactions at every level, and other operations at the levels below linearizability.
 //!
 //! Every operation is treated as a transaction ([`table`]). Once we know which write each read returned ([`execution`]), a level
 //! is a set of constraints on the order of the transactions, and it holds if the constraints have no cycle. [`isolation`] has the
-//! constraints of Adya's levels, and [`visibility`] has those of causal consistency and the session guarantees.
+//! constraints of Adya's levels, including strict serializability, and [`visibility`] has those of causal consistency and the
+//! session guarantees.
 //!
 //! If a value was written more than once, a read doesn't identify its writer, so this file searches through the possibilities.
 //! It also reduces a violation to a set of operations from which none can be removed.
@@ -16,7 +17,7 @@ mod version_order;
 mod visibility;
 
 use crate::search::OutOfBudget;
-use crate::{Budget, History, Level, Verdict, Violation};
+use crate::{Budget, History, Level, Model, Verdict, Violation};
 use execution::{Choices, Resolver, Slot, Source};
 use table::Table;
 
@@ -88,13 +89,31 @@ pub fn check_at(history: &History, level: Level, budget: Budget) -> Verdict {
         return crate::check(history, budget);
     }
     level.accepts(history.model()).expect("the caller has checked the model");
-    let table = Table::new(history);
-    let all = table.everything();
-    match decide(&table, &all, level, &mut table.steps(budget.steps)) {
-        Ok(()) => Verdict::Holds,
-        Err(Stop::Found(finding)) => Verdict::Violated(explain(&table, level, finding)),
+    match verdict(&Table::new(history), level, budget) {
         // Real time narrows the search down, and linearizability implies every other level.
-        Err(Stop::OutOfBudget) if crate::check(history, budget) == Verdict::Holds => Verdict::Holds,
+        Verdict::Undecided if crate::check(history, budget) == Verdict::Holds => Verdict::Holds,
+        verdict => verdict,
+    }
+}
+
+/// Checks transactions for strict serializability. Returns `None` if the history needs the search for linearizability instead.
+pub(crate) fn check_strictly(history: &History, budget: Budget) -> Option<Verdict> {
+    Some(verdict(&unique_transactions(history)?, Level::Linearizable, budget))
+}
+
+/// If values repeat, it's much faster to follow real time with [`crate::search`] than to guess which write each read returned.
+fn unique_transactions(history: &History) -> Option<Table<'_>> {
+    if !matches!(history.model(), Model::Append | Model::Registers) {
+        return None;
+    }
+    let table = Table::new(history);
+    if table.has_repeated_value() { None } else { Some(table) }
+}
+
+fn verdict(table: &Table<'_>, level: Level, budget: Budget) -> Verdict {
+    match decide(table, &table.everything(), level, &mut table.steps(budget.steps)) {
+        Ok(()) => Verdict::Holds,
+        Err(Stop::Found(finding)) => Verdict::Violated(explain(table, level, finding)),
         Err(Stop::OutOfBudget) => Verdict::Undecided,
     }
 }
@@ -106,18 +125,25 @@ pub fn stronger_level_broken(history: &History, level: Level, is_timed_exactly: 
         return None;
     }
     let table = Table::new(history);
-    let all = table.everything();
+    let breaks = |table: &Table<'_>, level: Level| {
+        let mut steps = Steps(STRONGER_LEVEL_STEPS + 4 * table.size);
+        matches!(decide(table, &table.everything(), level, &mut steps), Err(Stop::Found(_)))
+    };
     level.stronger().iter().copied().find(|&stronger| {
         if stronger != Level::Linearizable {
-            let mut steps = Steps(STRONGER_LEVEL_STEPS + 4 * table.size);
-            return matches!(decide(&table, &all, stronger, &mut steps), Err(Stop::Found(_)));
+            return breaks(&table, stronger);
         }
-        let budget = Budget { steps: STRONGER_LEVEL_STEPS };
-        is_timed_exactly
-            && matches!(
-                crate::check(&history.beginning(STRONGER_LEVEL_OPERATIONS), budget),
+        if !is_timed_exactly {
+            return false;
+        }
+        let beginning = history.beginning(STRONGER_LEVEL_OPERATIONS);
+        match unique_transactions(&beginning) {
+            Some(table) => breaks(&table, stronger),
+            None => matches!(
+                crate::check(&beginning, Budget { steps: STRONGER_LEVEL_STEPS }),
                 Verdict::Violated(_)
-            )
+            ),
+        }
     })
 }
 
@@ -188,7 +214,7 @@ fn decide(table: &Table<'_>, kept: &[usize], level: Level, steps: &mut Steps) ->
 }
 
 /// Reduces a violation to few operations, and names the worst anomaly among them.
-fn explain(table: &Table<'_>, level: Level, mut finding: Finding) -> Violation {
+fn explain(table: &Table<'_>, mut level: Level, mut finding: Finding) -> Violation {
     let steps = &mut table.steps(REDUCTION_STEPS);
     let violation_in = |kept: &[usize], level: Level, steps: &mut Steps| {
         steps.spend(kept.len()).ok()?;
@@ -205,6 +231,13 @@ fn explain(table: &Table<'_>, level: Level, mut finding: Finding) -> Violation {
             (kept, finding) = (suspects, smaller);
             break;
         }
+    }
+    // Most anomalies involve a stale read too, which would be all that's left of them after the reduction.
+    if level == Level::Linearizable
+        && let Some(worse) = violation_in(&kept, Level::Serializable, steps)
+    {
+        level = Level::Serializable;
+        finding = worse;
     }
     // Removing operations never creates a violation, so each one has to be tried by itself only once (delta debugging).
     let mut size = kept.len();

@@ -18,7 +18,6 @@ mod patterns;
 mod search;
 mod steps;
 mod tally;
-mod transactions;
 mod value;
 mod verdict;
 

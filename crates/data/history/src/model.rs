@@ -7,7 +7,7 @@ use crate::OperationKind::{
     self, Add, Cas, Contains, Delete, Dequeue, Enqueue, Get, Put, Read, Remove, Txn, Write,
 };
 use crate::steps::{Action, Step, appended};
-use crate::value::{FALSE, NIL, TRUE, items};
+use crate::value::{FALSE, NIL, TRUE, items, length};
 use crate::{HistoryError, Operation, Outcome, Value};
 
 /// Kinds of objects.
@@ -21,7 +21,7 @@ pub enum Model {
     Set,
     /// First in, first out: `enqueue(v)`, `dequeue() -> v, or nil when empty`.
     Queue,
-    /// Transactions on lists: `txn(step, ...)`, see `transactions.rs`.
+    /// Transactions on lists: `txn(step, ...)`, see `steps.rs`.
     Append,
     /// Transactions on registers.
     Registers,
@@ -100,10 +100,11 @@ impl Model {
             _ => (Action::Write, "{\"write\", key, value} or {\"read\", key, value}"),
         };
         let is_known = |step: &Value| {
-            Step::read(step).is_some_and(|step| match step.action {
-                Action::Read => self != Model::Append || step.value.is_none_or(|list| items(list).is_some()),
-                action => action == change,
-            })
+            let Some(Step { action, value, .. }) = Step::read(step) else { return false };
+            let needs_list = action == Action::Read && self == Model::Append;
+            let is_valid =
+                |value: &[u8]| length(value) == Some(value.len()) && (!needs_list || value[0] == b'l');
+            (action == Action::Read || action == change) && value.is_none_or(is_valid)
         };
         if steps.iter().all(is_known) {
             Ok(())

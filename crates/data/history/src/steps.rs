@@ -1,7 +1,7 @@
 //! The steps of a transaction, as bencoded lists.
 
 use crate::Value;
-use crate::value::items;
+use crate::value::length;
 
 /// Effect of a step on its key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,21 +20,19 @@ pub(crate) struct Step<'a> {
 }
 
 impl<'a> Step<'a> {
-    /// Reads a step; `None`: it is none.
+    /// Reads a step; `None`: it is none. Its value can be a long list, so this takes whatever follows the key without parsing it.
     pub(crate) fn read(bytes: &'a [u8]) -> Option<Step<'a>> {
-        let items = items(bytes)?;
-        let action = match *items.first()? {
-            b"6:append" => Action::Append,
-            b"5:write" => Action::Write,
-            b"4:read" => Action::Read,
+        let inside = bytes.strip_prefix(b"l")?.strip_suffix(b"e")?;
+        let (action, rest) = inside.split_at(length(inside)?);
+        let (key, value) = rest.split_at(length(rest)?);
+        let value = if value.is_empty() { None } else { Some(value) };
+        let action = match (action, value) {
+            (b"6:append", Some(_)) => Action::Append,
+            (b"5:write", Some(_)) => Action::Write,
+            (b"4:read", _) => Action::Read,
             _ => return None,
         };
-        let (key, value) = (*items.get(1)?, items.get(2).copied());
-        (items.len() <= 3 && (action == Action::Read || value.is_some())).then_some(Step {
-            action,
-            key,
-            value,
-        })
+        Some(Step { action, key, value })
     }
 }
 

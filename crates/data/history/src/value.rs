@@ -122,18 +122,8 @@ pub(crate) fn split_items(mut bytes: &[u8]) -> Vec<&[u8]> {
     items
 }
 
-/// Number of items whose encodings are these bytes; `None`: they do not end with an item.
-pub(crate) fn count_items(mut bytes: &[u8]) -> Option<usize> {
-    let mut count = 0;
-    while !bytes.is_empty() {
-        bytes = &bytes[length(bytes)?..];
-        count += 1;
-    }
-    Some(count)
-}
-
 /// Length of the first value.
-fn length(bytes: &[u8]) -> Option<usize> {
+pub(crate) fn length(bytes: &[u8]) -> Option<usize> {
     let end = |mark: u8| bytes.iter().position(|byte| *byte == mark);
     match bytes.first()? {
         b'n' | b't' | b'f' => Some(1),

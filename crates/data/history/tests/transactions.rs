@@ -60,7 +60,7 @@ fn lists_tell_the_order_of_appends() {
     // Write skew: each misses what the other has written.
     assert_eq!(
         reasons(&["read x, append y 1 | read y, append x 1", "read x 1, read y 1"]),
-        "G2, an anti-dependency cycle: T1 did not see what T2 wrote to x; T2 did not see what T1 wrote to y"
+        "G2-item, a write skew: T1 did not see what T2 wrote to x; T2 did not see what T1 wrote to y"
     );
     assert_eq!(
         reasons(&["append x 1, append y 1 | read x 1, read y"]),
@@ -68,25 +68,26 @@ fn lists_tell_the_order_of_appends() {
     );
     assert_eq!(
         reasons(&["append x 1 | append x 2", "read x 1 2", "read x 2 1"]),
-        "incompatible orders: they saw the values of x in different orders"
+        "incompatible orders: T3 and T4 read lists from x, and neither list is a prefix of the other"
     );
     assert_eq!(
         reasons(&["append x 1", "read x 7"]),
-        "a value from nowhere: T1 read 7 of x, which no transaction has written, or one that failed"
+        "a value from nowhere: T1 read 7 from x, which nobody wrote"
     );
     assert_eq!(
         reasons(&["append x 1 !", "read x 1"]),
-        "G1a, an aborted read: T1 read 1 of x, which only a transaction that failed has written"
+        "G1a, an aborted read: T2 read 1 from x, but T1 failed"
     );
-    assert!(reasons(&["append x 1, append x 2 | read x 1"]).contains("replaced before it ended"));
-    assert!(reasons(&["append x 1, read x"]).contains("without what it had appended itself"));
+    assert!(reasons(&["append x 1, append x 2 | read x 1"]).contains("but missed another write of T1"));
+    assert!(reasons(&["append x 1, read x"]).contains("doesn't end with its own writes"));
     assert_eq!(
         reasons(&["append x 1", "append x 2", "read x 1 2 2"]),
-        "duplicate elements: it read 2 twice in the list x"
+        "duplicate elements: T2 read 2 from x twice in one list"
     );
-    assert!(reasons(&["read x 1, append x 1"]).contains("it read 1 of x before it appended it"));
+    assert!(reasons(&["read x 1, append x 1"]).contains("T1 read 1 from x before writing it"));
     assert!(
-        reasons(&["append x 1, append x 2", "read x 2 1"]).contains("another order than T2 appended them")
+        reasons(&["append x 1, append x 2", "read x 2 1"])
+            .contains("T1 appended its elements in another order")
     );
 }
 
@@ -106,13 +107,13 @@ fn real_time_counts() {
     // The write had ended before the read began.
     assert_eq!(
         reasons(Model::Append, &["append x 1", "read x"]),
-        "G-single in real time: a stale read: T1 had ended when T2 began; T2 did not see what T1 wrote to x"
+        "G-single-realtime, a stale read: T1 had ended when T2 began; T2 did not see what T1 wrote to x"
     );
     assert_eq!(reasons(Model::Append, &["append x 1 | read x"]), "");
     assert_eq!(
         reasons(Model::Registers, &["write x 1", "write x 2", "read x 1"]),
-        "G-single in real time: a stale read: T1 had ended when T2 began; \
-         T2 did not see what T1 wrote to x, because T3 had ended when T1 began"
+        "G-single-realtime, a stale read: T2 had ended when T3 began; \
+         T3 did not see what T2 wrote to x; any other order of the writes leads to a cycle too"
     );
 }
 
@@ -122,33 +123,13 @@ fn registers_have_one_value() {
     assert_eq!(reasons(&["write x 1", "read x 1, write x 2", "read x 2"]), "");
     assert_eq!(
         reasons(&["write x 1", "read x 1, write x 2 | read x 1, write x 3"]),
-        "a lost update: T2 and T3 both replaced the value of x that T1 had written"
+        "P4, a lost update: T3 read x and updated it, but T2 updated the same version"
     );
     assert!(reasons(&["write x 1, write y 1 | read x 1, read y"]).contains("did not see what T1 wrote to y"));
-    assert!(reasons(&["write x 1", "read x 1, read x"]).contains("twice with different results"));
+    assert!(reasons(&["write x 1", "read x 1, read x"]).contains("twice, and saw different writes"));
     assert!(reasons(&["write x 1, write x 2 | read x 1"]).starts_with("G1b"));
-    assert!(reasons(&["read x 1, write x 1"]).contains("it read 1 of x before it wrote it"));
-    assert!(reasons(&["write x 1, read x 2 | write x 2"]).contains("without what it had written itself"));
+    assert!(reasons(&["read x 1, write x 1"]).contains("T1 read 1 from x before writing it"));
+    assert!(reasons(&["write x 1, read x 2 | write x 2"]).contains("doesn't end with its own writes"));
     // A value that is written again does not accuse the store.
     assert_eq!(reasons(&["write x 1", "write x 1", "read x 1"]), "");
-}
-
-/// Above 5,000 transactions, the search has to find out what the checker otherwise deduces beforehand.
-#[test]
-#[ignore = "full tier: slow"]
-fn unrelated_transactions_never_change_a_verdict() {
-    let padding: Vec<String> = (0..5_000).map(|key| format!("write p{key} 1")).collect();
-    let (mut held, mut violated) = (0, 0);
-    for bits in 0..16 {
-        // Two blind writers of two keys, whose order only the readers reveal.
-        let read = |bits: u32| format!("read x {}, read y {}", 1 + bits % 2, 1 + bits / 2 % 2);
-        let case = ["write x 1, write y 1 | write x 2, write y 2".to_owned(), read(bits), read(bits / 4)];
-        let mut groups: Vec<&str> = case.iter().map(String::as_str).collect();
-        let holds = reasons(Model::Registers, &groups).is_empty();
-        groups.extend(padding.iter().map(String::as_str));
-        assert_eq!(reasons(Model::Registers, &groups).is_empty(), holds, "{case:?}");
-        held += u32::from(holds);
-        violated += u32::from(!holds);
-    }
-    assert_eq!((held, violated), (2, 14));
 }

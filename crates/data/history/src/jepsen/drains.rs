@@ -9,7 +9,6 @@ use super::calls::Call;
 use super::operations::Request;
 use crate::Value;
 
-#[derive(Default)]
 struct Queue<'a> {
     /// The call that may have enqueued each value; `None` if there are several.
     enqueuers: FxHashMap<Value, Option<&'a Call<'a>>>,

@@ -52,6 +52,10 @@ impl Execution<'_> {
         self.operations.len()
     }
 
+    pub(super) fn committed(&self) -> impl Iterator<Item = (usize, &Operation)> {
+        self.operations.iter().enumerate().filter_map(|(index, operation)| Some((index, (*operation)?)))
+    }
+
     pub(super) fn key_name(&self, key: KeyId) -> String {
         self.table.key_name(key)
     }
@@ -191,7 +195,7 @@ impl<'a> Resolver<'a> {
                     continue;
                 };
                 read_number += 1;
-                let mut writers = Vec::new();
+                let mut writers = Vec::with_capacity(writes.len());
                 for run in writes.chunk_by(|one, next| one.transaction == next.transaction) {
                     let writer = self.writer(run[0]);
                     if std::mem::replace(&mut found_in[writer], read_number) == read_number
@@ -200,7 +204,8 @@ impl<'a> Resolver<'a> {
                     {
                         return Err(self.explain_bad_read(reader, *key, &writes, run[0].transaction));
                     }
-                    if execution.operations[writer].replace(transaction(writer).operation).is_none() {
+                    if execution.operations[writer].is_none() {
+                        execution.operations[writer] = Some(transaction(writer).operation);
                         pending.push(writer);
                     }
                     writers.push(writer as u32);
@@ -245,6 +250,13 @@ impl<'a> Resolver<'a> {
         let (key, seen) = &self.table.transactions[self.kept[reader]].reads[read];
         let mut writes = Vec::with_capacity(seen.values().len());
         for (element, &value) in seen.values().iter().enumerate() {
+            // Nearly all the time of a long list's check goes here.
+            if let (Seen::List(_), None, [only]) =
+                (seen, &self.kept_writes, &self.table.values[value as usize].writes[..])
+            {
+                writes.push(*only);
+                continue;
+            }
             match self.writers(*key, seen, value) {
                 KeptWriters::All => {}
                 KeptWriters::None if self.table.is_lists => continue,

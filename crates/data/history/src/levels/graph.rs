@@ -15,6 +15,7 @@ use super::execution::Execution;
 use super::label;
 use super::sessions::Sessions;
 use super::table::KeyId;
+use crate::Operation;
 
 /// The search for a shorter cycle ends once it has followed this many edges.
 const MAX_CYCLE_EDGES: usize = 200_000;
@@ -34,6 +35,8 @@ pub(super) enum Relation {
     /// It didn't see the other's write: an anti-dependency.
     ReadWrite(KeyId),
     Session,
+    /// It had ended when the other began.
+    RealTime,
     /// `reader` had to see its write, and returned the other's.
     Overwritten {
         key: KeyId,
@@ -71,6 +74,7 @@ impl Hop {
             Relation::WriteRead(key) => format!("{to} read what {from} had written to {}", name(key)),
             Relation::ReadWrite(key) => format!("{from} did not see what {to} wrote to {}", name(key)),
             Relation::Session => format!("{to} follows {from} in their session"),
+            Relation::RealTime => format!("{from} had ended when {to} began"),
             Relation::Overwritten { key, reader } => {
                 let (reader, key) = (label(reader as usize), name(key));
                 format!("{reader} read {key} from {to}, so {to} must have overwritten {from}")
@@ -135,6 +139,37 @@ impl Graph {
         for (next, previous) in sessions.previous.iter().enumerate() {
             previous.iter().for_each(|&one| self.add(self.commit(one), next, Relation::Session));
         }
+    }
+
+    /// Each of these transactions commits before those that begin after it has ended. A chain of junctions stands for the passing
+    /// of time, so the number of edges is linear.
+    pub(super) fn add_real_time<'a>(&mut self, transactions: impl Iterator<Item = (usize, &'a Operation)>) {
+        let mut events = Vec::new();
+        for (transaction, operation) in transactions {
+            events.push((operation.called, transaction, false));
+            events.extend(operation.answered.map(|at| (at, transaction, true)));
+        }
+        events.sort_unstable();
+        let mut now = self.add_junction();
+        for (_, transaction, is_end) in events {
+            if !is_end {
+                self.add(now, self.commit(transaction), Relation::Onward);
+                continue;
+            }
+            // Ends without a beginning between them can share a junction.
+            if !self.edges[now].is_empty() {
+                let before = std::mem::replace(&mut now, self.add_junction());
+                self.add(before, now, Relation::Onward);
+            }
+            self.add(self.commit(transaction), now, Relation::RealTime);
+        }
+    }
+
+    pub(super) fn without_real_time(mut self) -> Graph {
+        for edges in &mut self.edges {
+            edges.retain(|edge| edge.relation != Relation::RealTime);
+        }
+        self
     }
 
     /// The nodes in an order that respects the edges, and otherwise prefers low priorities. It lacks the nodes on and behind a cycle.

@@ -3,7 +3,8 @@
 //! Read committed forbids cycles of write and read dependencies, and serializability also counts anti-dependencies. For snapshot
 //! isolation, each transaction has two nodes, its start and its commit. A dependency leads from a commit to a start, and an
 //! anti-dependency from a start to a commit. So the only cycles that disappear are those with two anti-dependencies in a row, which
-//! are the ones that snapshot isolation allows (Cerone and Gotsman, 2016).
+//! are the ones that snapshot isolation allows (Cerone and Gotsman, 2016). Strict serializability is serializability with
+//! an edge from each transaction to those that begin after it has ended.
 //!
 //! The edges depend on the order of each key's versions. A list reveals that order, and so does a transaction that reads a
 //! register and then writes it. This joins the versions into blocks, and [`version_order`] searches for an order of the blocks.
@@ -77,11 +78,19 @@ pub(super) fn check(execution: &Execution<'_>, level: Level, steps: &mut Steps) 
     if level.uses_sessions() {
         graph.add_sessions(&Sessions::new(&execution.operations, steps)?);
     }
+    let has_real_time = level == Level::Linearizable;
+    if has_real_time {
+        graph.add_real_time(execution.committed());
+    }
     if let Some(cycle) = graph.cycle() {
-        return Err(Stop::Found(explain(execution, &cycle)));
+        // A cycle that doesn't need real time is a worse anomaly.
+        let worse = if has_real_time { graph.without_real_time().cycle() } else { None };
+        return Err(Stop::Found(explain(execution, &worse.unwrap_or(cycle))));
     }
     blocks.retain(|of_key| of_key.len() > 1);
-    let Some(involved) = version_order::search(execution, &graph, &mut blocks, steps)? else { return Ok(()) };
+    let Some(involved) = version_order::search(execution, &graph, has_real_time, &mut blocks, steps)? else {
+        return Ok(());
+    };
     // No order works, so show what's wrong with the most natural one.
     for of_key in &mut blocks {
         of_key.sort_by_key(|block| block.first);
@@ -194,7 +203,8 @@ fn add_anti_dependencies(
     others
 }
 
-/// Names a cycle as Adya does, with Elle's additions: `G-nonadjacent`, and `-process` for a cycle that needs session order.
+/// Names a cycle as Adya does, with Elle's additions: `G-nonadjacent`, and `-process` or `-realtime` for a cycle that needs
+/// session order or real time.
 pub(super) fn explain(execution: &Execution<'_>, cycle: &[Hop]) -> Finding {
     let is_anti = |hop: &Hop| matches!(hop.relation, Relation::ReadWrite(_));
     let has = |test: fn(Relation) -> bool| cycle.iter().any(|hop| test(hop.relation));
@@ -205,18 +215,33 @@ pub(super) fn explain(execution: &Execution<'_>, cycle: &[Hop]) -> Finding {
         _ => None,
     };
     let is_update = cycle.len() == 2 && written_key(&cycle[0]) == written_key(&cycle[1]);
-    let [alone, with_session] = match cycle.iter().filter(|hop| is_anti(hop)).count() {
-        0 if has(|relation| matches!(relation, Relation::WriteRead(_))) => {
-            ["G1c, circular information flow", "G1c-process, circular information flow"]
+    let [alone, with_session, with_real_time] = match cycle.iter().filter(|hop| is_anti(hop)).count() {
+        0 if has(|relation| matches!(relation, Relation::WriteRead(_))) => [
+            "G1c, circular information flow",
+            "G1c-process, circular information flow",
+            "G1c-realtime, circular information flow",
+        ],
+        0 => ["G0, a write cycle", "G0-process, a write cycle", "G0-realtime, a write cycle"],
+        1 if is_update => [LOST_UPDATE; 3],
+        1 => ["G-single, a read skew", "G-single-process, a stale read", "G-single-realtime, a stale read"],
+        _ if has_adjacent => {
+            ["G2-item, a write skew", "G2-item-process, a write skew", "G2-item-realtime, a write skew"]
         }
-        0 => ["G0, a write cycle", "G0-process, a write cycle"],
-        1 if is_update => [LOST_UPDATE; 2],
-        1 => ["G-single, a read skew", "G-single-process, a stale read"],
-        _ if has_adjacent => ["G2-item, a write skew", "G2-item-process, a write skew"],
-        _ => ["G-nonadjacent, a long fork", "G-nonadjacent-process, a long fork"],
+        _ => [
+            "G-nonadjacent, a long fork",
+            "G-nonadjacent-process, a long fork",
+            "G-nonadjacent-realtime, a long fork",
+        ],
+    };
+    let anomaly = if has(|relation| relation == Relation::RealTime) {
+        with_real_time
+    } else if has(|relation| relation == Relation::Session) {
+        with_session
+    } else {
+        alone
     };
     Finding {
-        anomaly: if has(|relation| relation == Relation::Session) { with_session } else { alone },
+        anomaly,
         reasons: cycle.iter().map(|hop| hop.describe(execution)).collect(),
         involved: cycle.iter().flat_map(Hop::involved).collect(),
     }

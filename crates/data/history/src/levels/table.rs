@@ -24,12 +24,17 @@ pub(super) struct Table<'a> {
     value_ids: FxHashMap<(KeyId, &'a [u8]), ValueId>,
 }
 
+#[derive(Default)]
 pub(super) struct Key<'a> {
     name: &'a [u8],
     /// The writes that haven't failed, in the order of their calls.
     pub(super) writes: Vec<WriteStep>,
     /// The initial value or elements, if the history has any.
     initial: Vec<ValueId>,
+    /// What the transaction that is being added has written so far.
+    own: Vec<ValueId>,
+    /// The encoded elements of the longest list that was read, and for each element, where it ends and its number.
+    longest: (&'a [u8], Vec<(usize, ValueId)>),
 }
 
 /// A value of one key, or an element of one list.
@@ -122,7 +127,7 @@ impl<'a> Table<'a> {
 
     fn key_id(&mut self, name: &'a [u8]) -> KeyId {
         *self.key_ids.entry(name).or_insert_with(|| {
-            self.keys.push(Key { name, writes: Vec::new(), initial: Vec::new() });
+            self.keys.push(Key { name, ..Key::default() });
             self.keys.len() as KeyId - 1
         })
     }
@@ -165,42 +170,59 @@ impl<'a> Table<'a> {
             Outcome::Ok(results) if !results.is_empty() => (results, true),
             _ => (&transaction.operation.arguments, false),
         };
-        let mut written: FxHashMap<KeyId, Vec<ValueId>> = FxHashMap::default();
         for step in steps.iter().filter_map(|step| Step::read(step)) {
             let key = self.key_id(step.key);
             if step.action != Action::Read {
                 let value = self.value_id(key, step.value.unwrap_or(NIL));
-                written.entry(key).or_default().push(value);
+                self.keys[key as usize].own.push(value);
                 transaction.writes.push((key, value));
                 continue;
             }
             if !has_results {
                 continue;
             }
-            let own = written.get(&key).map_or(&[][..], Vec::as_slice);
             if self.is_lists {
                 let mut list = self.appended_elements(key, step.value.unwrap_or(b"le"));
+                let own = &self.keys[key as usize].own;
                 if list.ends_with(own) {
                     list.truncate(list.len() - own.len());
                     transaction.reads.push((key, Seen::List(list)));
                 } else {
-                    transaction.inconsistent_reads.push((key, Seen::List(list), own.to_vec()));
+                    transaction.inconsistent_reads.push((key, Seen::List(list), own.clone()));
                 }
             } else {
                 let value = self.value_id(key, step.value.unwrap_or(NIL));
-                match own.last() {
+                match self.keys[key as usize].own.last() {
                     None => transaction.reads.push((key, Seen::Value(value))),
                     Some(last) if *last == value => {}
                     Some(last) => transaction.inconsistent_reads.push((key, Seen::Value(value), vec![*last])),
                 }
             }
         }
+        for (key, _) in &transaction.writes {
+            self.keys[*key as usize].own.clear();
+        }
     }
 
     /// The elements of a list that follow its initial ones. A list that lacks those counts as one value, which nobody wrote.
     fn appended_elements(&mut self, key: KeyId, list: &'a [u8]) -> Vec<ValueId> {
-        let items = split_items(&list[1..list.len() - 1]);
-        let mut elements: Vec<ValueId> = items.into_iter().map(|item| self.value_id(key, item)).collect();
+        let bytes = &list[1..list.len() - 1];
+        // Most lists are a prefix of the longest one or extend it, so only their new elements need to be looked up.
+        let (mut longest, mut known) = std::mem::take(&mut self.keys[key as usize].longest);
+        if !longest.starts_with(bytes) {
+            if !bytes.starts_with(longest) {
+                known.clear();
+            }
+            let mut end = known.last().map_or(0, |(end, _)| *end);
+            for item in split_items(&bytes[end..]) {
+                end += item.len();
+                known.push((end, self.value_id(key, item)));
+            }
+            longest = bytes;
+        }
+        let count = known.partition_point(|(end, _)| *end <= bytes.len());
+        let mut elements: Vec<ValueId> = known[..count].iter().map(|(_, element)| *element).collect();
+        self.keys[key as usize].longest = (longest, known);
         let initial = &self.keys[key as usize].initial;
         if !elements.starts_with(initial) {
             return vec![self.value_id(key, list)];
@@ -225,6 +247,11 @@ impl<'a> Table<'a> {
                 self.keys[key as usize].writes.push(write);
             }
         }
+    }
+
+    /// Whether some value can't tell a reader who wrote it.
+    pub(super) fn has_repeated_value(&self) -> bool {
+        self.values.iter().any(|value| value.writes.len() + usize::from(value.is_initial) > 1)
     }
 
     pub(super) fn everything(&self) -> Vec<usize> {

@@ -79,17 +79,23 @@ struct Search<'a> {
 pub(super) fn search(
     execution: &Execution<'_>,
     graph: &Graph,
+    has_real_time: bool,
     keys: &mut [Vec<Block>],
     steps: &mut Steps,
 ) -> Result<Option<Vec<usize>>, OutOfBudget> {
     if keys.is_empty() {
         return Ok(None);
     }
+    if has_real_time {
+        return order_blocks(execution, graph, keys, steps);
+    }
     let sessions = steps.with_share(|steps| Sessions::new(&execution.operations, steps)).ok();
     for (assumes_time, assumes_sessions) in [(true, true), (true, false), (false, true)] {
         let mut assumed = graph.clone();
         if assumes_time {
-            order_commits_by_time(execution, &mut assumed);
+            assumed.add_real_time(
+                execution.committed().filter(|(writer, _)| !execution.writes[*writer].is_empty()),
+            );
         }
         if let Some(sessions) = sessions.as_ref().filter(|_| assumes_sessions) {
             assumed.add_sessions(sessions);
@@ -115,28 +121,6 @@ pub(super) fn search(
         }
     }
     order_blocks(execution, graph, keys, steps)
-}
-
-/// A writer commits before those that begin after it has ended.
-fn order_commits_by_time(execution: &Execution<'_>, graph: &mut Graph) {
-    let mut events = Vec::new();
-    for (writer, operation) in execution.operations.iter().enumerate() {
-        if let Some(operation) = operation.filter(|_| !execution.writes[writer].is_empty()) {
-            events.push((operation.called, writer, false));
-            events.extend(operation.answered.map(|at| (at, writer, true)));
-        }
-    }
-    events.sort_unstable();
-    let mut now = graph.add_junction();
-    for (_, writer, is_end) in events {
-        if is_end {
-            let before = std::mem::replace(&mut now, graph.add_junction());
-            graph.add(before, now, Relation::Onward);
-            graph.add(graph.commit(writer), now, Relation::Onward);
-        } else {
-            graph.add(now, graph.commit(writer), Relation::Onward);
-        }
-    }
 }
 
 fn order_blocks(

@@ -106,8 +106,8 @@ pub(super) fn caveat(level: Level, table: &Table<'_>, kept: &[usize]) -> Option<
              write if it has moved to another server since it saw the later one",
         ),
         ReadYourWrites | MonotonicReads if has_overwrite && !table.is_lists => Some(
-            "this level follows Bailis et al., and is stricter than Terry et al.'s, which lets the servers order a \
-             session's later write before its earlier one",
+            "this level takes a session's later write to be the newer one, so it's stricter than Terry et al.'s, which lets \
+             the servers order the two either way",
         ),
         _ => None,
     }

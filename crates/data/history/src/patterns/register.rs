@@ -93,7 +93,7 @@ pub(crate) fn patterns<'a>(operations: &[&'a Operation]) -> Finding<'a> {
     };
     let blocks = match blocks(&accesses, values) {
         Ok(blocks) => blocks,
-        Err(wrong) => return involved(&mut wrong.accesses().iter()),
+        Err(wrong) => return involved(&mut wrong.iter()),
     };
     if let Some(block) = blocks.iter().find(|block| disorder(block).is_some()) {
         return involved(&mut block.accesses());

@@ -177,6 +177,17 @@ fn restrict(all: &[Transaction], kept: &[usize], is_lists: bool) -> Vec<Transact
     rest
 }
 
+/// Reads an exported history as if each register had started as 0, and each list as [0].
+fn start_from_zero(file: &str, is_lists: bool) -> History {
+    let (text, initial) = if is_lists {
+        (file.replace(r#"",["#, r#"",[0,"#).replace(",]", "]"), "[0]")
+    } else {
+        (file.replace("null", "0"), "0")
+    };
+    let options = jepsen::ReadOptions { model: None, initial: Some(initial.to_owned()) };
+    jepsen::read(text.as_bytes(), &options).unwrap().history
+}
+
 fn compare(seeds: u64) {
     let first: u64 = std::env::var("SPLAY_HISTORY_SEED").map_or(0, |seed| seed.parse().unwrap());
     for model in MODELS {
@@ -189,12 +200,15 @@ fn compare(seeds: u64) {
             let mut file = Vec::new();
             jepsen::write(&history, Level::default(), &[], &mut file).unwrap();
             let copy = jepsen::read(&file, &jepsen::ReadOptions::default()).unwrap().history;
+            let from_zero = start_from_zero(std::str::from_utf8(&file).unwrap(), is_lists);
             let expected = Level::ALL.map(|level| holds(level.name(), &all, is_lists));
             for (index, level) in Level::ALL.into_iter().enumerate() {
                 let case = || format!("{model:?} at {level:?}, SPLAY_HISTORY_SEED={seed}: {all:?}");
                 counts[index][usize::from(expected[index])] += 1;
                 let of_copy = check_at(&copy, level, Budget::default());
                 assert_eq!(of_copy == Verdict::Holds, expected[index], "from a file: {}", case());
+                let from_zero = check_at(&from_zero, level, Budget::default());
+                assert_eq!(from_zero == Verdict::Holds, expected[index], "from zero: {}", case());
                 let why = match check_at(&history, level, Budget::default()) {
                     Verdict::Undecided => panic!("undecided: {}", case()),
                     Verdict::Violated(why) => why,
