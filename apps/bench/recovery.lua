@@ -76,9 +76,11 @@ end
 --- live nodes outside the core. It returns whether it holds, and a reason if not
 ---@param observe fun(): (fun(): table) starts any load that the check needs, and returns the
 --- function that makes this node's state
-function M.demand(name, within, condition, observe)
+---@param masks_loss boolean? lost packets never break the condition. An overlay may drop a live
+--- neighbour after any long series of losses, so under heavy loss it can't promise to stay right
+function M.demand(name, within, condition, observe, masks_loss)
   local _, is_judged = proof.is_hunted()
-  if is_judged then return end
+  if is_judged or not masks_loss and proof.loss_allowance() > within then return end
   local get_state = observe()
   check.expose(function()
     local state = get_state()

@@ -14,14 +14,13 @@ local function distance(a, b)
 end
 
 -- Dead contacts stay in the buckets by design, so this looks at each node's latest lookup. Live
--- nodes outside the core may or may not be among the k that it finds. With `--loss`, any
--- lookup can miss a node whose replies were lost.
+-- nodes outside the core may or may not be among the k that it finds.
 local function are_lookups_right(core, outsiders)
   for _, node in ipairs(core) do
     local lookup, is_found = node.lookup, {}
     if not lookup then return false, ("node %d finishes no lookup"):format(node.position) end
     for _, position in ipairs(node.links) do is_found[position] = true end
-    for _, other in ipairs(node.has_loss and {} or core) do
+    for _, other in ipairs(core) do
       if not is_found[other.position] then
         local is_closer = distance(other.id, lookup.key) < distance(lookup.last, lookup.key)
         if is_closer or #node.links < node.k - #outsiders then
@@ -36,7 +35,6 @@ end
 return function(node, id)
   check.tolerates "join leave"
   local state = { has_joined = false, id = id, k = node.p.k }
-  state.has_loss = require("splay.proof").loss_allowance() > 0
   local function look_up()
     node:wait_ready()
     state.has_joined = true

@@ -26,5 +26,5 @@ return function(log)
       local machine, quorum = service.machine, service.quorum
       return { client = client, length = machine.length, digest = machine.digest, quorum = quorum }
     end
-  end)
+  end, true)
 end

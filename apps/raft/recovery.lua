@@ -61,5 +61,5 @@ return function(log)
         digest = machine.digest,
       }
     end
-  end)
+  end, true)
 end
