@@ -138,9 +138,11 @@ fn an_experiment_never_shows_other_numbers() {
 #[test]
 #[ignore = "full tier: runs hundreds of commands"]
 fn an_experiment_without_checksums_never_shows_other_numbers() {
-    // Not every release wrote the times of faults, so nothing tells whether a run has lost them.
+    // Not every release wrote the times of faults or the sessions, so nothing tells whether a run has lost them.
     check_experiment(false, |path| {
-        path.parent().unwrap().parent().unwrap().ends_with("e/runs") && !path.ends_with("fault_times.csv.gz")
+        path.parent().unwrap().parent().unwrap().ends_with("e/runs")
+            && !path.ends_with("fault_times.csv.gz")
+            && !path.ends_with("sessions.csv.gz")
     });
 }
 

@@ -23,6 +23,7 @@ mod experiment;
 mod experiment_engines;
 mod experiment_files;
 mod experiment_machines;
+mod experiment_metrics;
 mod experiment_numbers;
 mod experiment_plots;
 mod experiment_processes;

@@ -73,6 +73,17 @@ fn every_number_equals_that_of_pandas() {
     assert_eq!(outcome.status, Some(0), "SPLAY_ORACLE_SEED={seed}: {}", outcome.err);
 }
 
+/// `SPLAY_ORACLE_SEED=N` tries other traces.
+#[test]
+#[ignore = "full tier: needs other programs, or root"]
+fn reach_load_and_boxes_under_churn_equal_those_of_pandas() {
+    let Some(python) = python_with("pandas") else { return };
+    let seed = std::env::var("SPLAY_ORACLE_SEED").unwrap_or_else(|_| "1".to_owned());
+    let words = [&format!("{SCRIPTS}/churn.py"), env!("CARGO_BIN_EXE_splay"), &seed];
+    let outcome = tool(&Workspace::new(), &python, &words);
+    assert_eq!(outcome.status, Some(0), "SPLAY_ORACLE_SEED={seed}: {}", outcome.err);
+}
+
 #[test]
 #[ignore = "full tier: needs other programs, or root"]
 fn tables_have_the_labels_and_units_of_the_plot() {
@@ -175,6 +186,9 @@ mod long {
             "cdf = 'noise'\nby = 'clients'\npanels = 'protocol'\nreference = { uniform = 'x' }",
             "ccdf = 'noise'\nby = 'clients'\npanels = 'protocol'",
             "histogram = 'noise'\nbin = 0.25\nby = 'clients'\nonly = { protocol = '=push' }",
+            "x = 'noise'\ny = 'delay'\nalong = 'protocol'\nby = 'clients'",
+            "x = 'clients'\ny = 'noise'\nby = 'protocol'\nstyle = 'box'",
+            "x = 'clients'\ny = 'delay'\nby = 'protocol'\nstyle = 'heatmap'",
         ];
         let workspace =
             workspace(&plots.iter().fold(EXPERIMENT.to_owned(), |all, plot| all + "\n[[plot]]\n" + plot));
@@ -184,7 +198,7 @@ mod long {
         let drawn = tool(&workspace, &python, &[&format!("{SCRIPTS}/scripts.py"), RESULTS]).ended(0);
         assert_eq!(
             (rows(&drawn).len(), rows(&drawn)[0]),
-            (6, "plot-1.py; =push; α\\$ \"pull\" \\$"),
+            (9, "plot-1.py; =push; α\\$ \"pull\" \\$"),
             "{drawn:#?}"
         );
     }

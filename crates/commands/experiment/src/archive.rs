@@ -37,7 +37,7 @@ pub const INDEX: &str = "results/archive.json";
 const SHIPPED: &str = "results/shipped";
 
 /// Results that belong into the archive, if they are there.
-const TABLES: [&str; 11] = [
+const TABLES: [&str; 12] = [
     "runs.csv",
     "checks.csv",
     "samples.csv.gz",
@@ -47,6 +47,7 @@ const TABLES: [&str; 11] = [
     "drops.csv.gz",
     "wire.csv.gz",
     "fault_times.csv.gz",
+    "sessions.csv.gz",
     "comparison.json",
     "report.html",
 ];

@@ -13,7 +13,7 @@ use splay_common::shipped;
 use splay_model::quantity::counted;
 
 use crate::check::CommandLine;
-use crate::interval::Estimate;
+use crate::interval::{Estimate, independent};
 use crate::loaded::Loaded;
 use crate::machines::Choice;
 use crate::plan::PlannedRun;
@@ -87,16 +87,17 @@ pub fn compare(args: &CompareArgs, cli: &'static dyn CommandLine) -> Result<Exit
                 combinations.push(levels);
             }
         }
-        versions.push((figures, varied, combinations, runs));
+        versions.push((figures, varied, combinations, runs, loaded.experiment.design.repetitions.clone()));
     }
-    let [(figures, varied, combinations, old), (_, _, _, new)] = &versions[..] else {
+    let [(figures, varied, combinations, old, pooled), (_, _, _, new, _)] = &versions[..] else {
         unreachable!("two versions")
     };
     // A difference could be SPLAY's own, if another build has made the runs of one version.
     let records: Vec<RunRecord> = old.values().chain(new.values()).cloned().collect();
     warnings::print(Build::new(cli.version()).warnings(&records), warnings::of_runs(&records));
     let name = |version: &Option<String>| version.clone().unwrap_or_else(|| "now".to_owned());
-    let (table, compared) = table(figures, varied, combinations, [&args.old, &name(&args.new)], old, new);
+    let (table, compared) =
+        table(figures, varied, combinations, [&args.old, &name(&args.new)], old, new, pooled.as_deref());
     std::io::stdout().write_all(aligned(&table).as_bytes()).map_err(Failure::Output)?;
     let pairs = || old.iter().filter_map(|(key, before)| Some((before, new.get(key)?)));
     let failed = pairs().filter(|(before, after)| !before.succeeded() || !after.succeeded()).count();
@@ -138,21 +139,25 @@ fn warn_of_present_files(loaded: &Loaded, present_app: &Path) {
 
 /// A row for each combination and metric: both means, and the mean difference of the pairs with its interval. Returns the
 /// number of rows that have a difference too.
-fn table(
+fn table<'a>(
     figures: &[String],
     varied: &[String],
     combinations: &[Vec<String>],
     names: [&String; 2],
-    old: &Runs,
+    old: &'a Runs,
     new: &Runs,
+    pooled: Option<&str>,
 ) -> (Vec<Vec<String>>, usize) {
     let pairs = |levels: &Vec<String>, figure: &String| -> Vec<(f64, f64)> {
         let before = old.iter().filter(|((of, _), before)| of == levels && before.succeeded());
-        let pair = |(key, before): (&(Vec<String>, u64), &RunRecord)| {
+        let pair = |(key, before): (&(Vec<String>, u64), &'a RunRecord)| {
             let after = new.get(key).filter(|after| after.succeeded())?;
-            Some((*before.figures.get(figure)?, *after.figures.get(figure)?))
+            Some((before, [*before.figures.get(figure)?, *after.figures.get(figure)?]))
         };
-        before.filter_map(pair).collect()
+        let pairs: Vec<_> = before.filter_map(pair).collect();
+        let [before, after] =
+            [0, 1].map(|at| independent(pooled, pairs.iter().map(|(run, values)| (*run, values[at]))));
+        before.into_iter().zip(after).collect()
     };
     let rows: Vec<_> = combinations
         .iter()
@@ -170,7 +175,9 @@ fn table(
             let values: Vec<f64> = pairs.iter().map(of).collect();
             Estimate::among(&values, compared)
         };
-        let difference = mean(|(before, after)| after - before);
+        // Two infinite times have no difference.
+        let difference =
+            mean(|(before, after)| after - before).filter(|difference| !difference.mean.is_nan());
         // Both means have the digits that their difference shows.
         let margin = difference.and_then(|difference| difference.margin);
         let text = |estimate: Option<Estimate>| {
@@ -249,7 +256,7 @@ mod tests {
         let texts = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
         let names = [&"v1".to_owned(), &"v2".to_owned()];
         let table = |new: &Runs| {
-            table(&texts(&["hops"]), &texts(&["instances"]), &[texts(&["10"])], names, &old, new)
+            table(&texts(&["hops"]), &texts(&["instances"]), &[texts(&["10"])], names, &old, new, None)
         };
         let (rows, compared) = table(&new);
         assert_eq!(rows[0], ["instances", "metric", "v1", "v2", "difference"]);

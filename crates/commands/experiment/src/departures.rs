@@ -10,6 +10,7 @@ use splay_reporters::warnings::{self, is_prominent};
 
 use crate::file::Experiment;
 use crate::plot::Plot;
+use crate::propagation::{MISSED, Reach};
 use crate::row::RunRecord;
 
 /// Most combinations of levels that get their own warning about one measure.
@@ -100,6 +101,24 @@ pub fn failed_requests(experiment: &Experiment, records: &[RunRecord]) -> Vec<St
         }
     }
     warnings
+}
+
+/// Says how many messages never reached the share of the nodes that a plot or table asks about.
+pub fn missed_messages(experiment: &Experiment, records: &[RunRecord]) -> Vec<String> {
+    let mut notes = Vec::new();
+    for measure in BTreeSet::from_iter(experiment.named_metrics().filter_map(Reach::measure_in)) {
+        let [missed, all]: [f64; 2] = [MISSED, ".count"].map(|ending| {
+            records.iter().filter_map(|record| record.figures.get(&format!("{measure}{ending}"))).sum()
+        });
+        if missed > 0.0 {
+            let share = measure.rsplit(".reach").next().unwrap_or_default();
+            notes.push(format!(
+                "note: {missed} of {all} messages never reached {share}% of the nodes, so their time is infinite; \
+                 `{measure}{MISSED}` counts them"
+            ));
+        }
+    }
+    notes
 }
 
 /// The prefixes of the workloads whose latencies are among these names.

@@ -14,6 +14,9 @@ pub type Combination = BTreeMap<String, String>;
 /// The names with which plots and tables refer to the site of a node. A factor called `site` keeps its name.
 const SITE_NAMES: [&str; 2] = ["site", "node.site"];
 
+/// The distance between the seeds of two repetitions. It exceeds the limit on runs, so that no range of seeds overlaps the next.
+const SEEDS_PER_REPETITION: u64 = 1_000_000;
+
 /// All factors and levels of the file, whichever of them a command selects.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Design {
@@ -21,6 +24,8 @@ pub struct Design {
     levels: Vec<(String, Levels)>,
     /// For each level of each factor: that level, and those of the keys that it sets.
     settings: Vec<(String, Vec<Combination>)>,
+    /// The factor whose levels are repetitions, such as several traces of the same kind.
+    pub repetitions: Option<String>,
 }
 
 impl Design {
@@ -115,6 +120,18 @@ impl Design {
         settings.is_empty() || settings.iter().any(is_chosen)
     }
 
+    /// The factor of repetitions, unless a view tells its levels apart or has `only` one of them.
+    pub fn pooled(&self, shown: &[&str], only: &Combination) -> Option<&str> {
+        self.repetitions.as_deref().filter(|factor| !shown.contains(factor) && !only.contains_key(*factor))
+    }
+
+    /// The seed of a run with these levels. Each repetition has its own seeds, or all of them would share their random numbers, and
+    /// an interval over them would leave out that source of variation.
+    pub fn seed(&self, seed: u64, levels: &Combination) -> u64 {
+        let index = self.repetitions.as_ref().and_then(|factor| self.levels(factor)?.index(&levels[factor]));
+        seed.wrapping_add(SEEDS_PER_REPETITION * index.unwrap_or(0) as u64)
+    }
+
     /// Checks a view of the runs, which tells the levels of the factors `shown` apart and has `only` one level of others.
     /// Each level in `only` gets the text that the runs have. `keys` are the view's keys that take a factor.
     pub fn check_view(&self, shown: &[&str], only: &mut Combination, keys: &str) -> Result<(), String> {
@@ -145,10 +162,11 @@ impl Design {
                     |other: &&&Combination| shown.iter().all(|key| other.get(*key) == setting.get(*key));
                 let mixed: Vec<&str> =
                     selected.iter().filter(looks_alike).map(|one| one[factor].as_str()).collect();
-                if mixed.len() > 1 {
+                if mixed.len() > 1 && self.repetitions.as_ref() != Some(factor) {
                     let levels = mixed.join(", ");
                     return Err(format!(
-                        "the levels of `{factor}` ({levels}) are mixed: write `{factor}` in {keys}"
+                        "the levels of `{factor}` ({levels}) are mixed: write `{factor}` in {keys}, \
+                         or pool them with repetitions = \"{factor}\""
                     ));
                 }
             }

@@ -14,7 +14,7 @@ use crate::engine::Engine;
 use crate::factor::{Factor, Role};
 use crate::level::Levels;
 use crate::origin::Origin;
-use crate::plot::{Plot, PlotKind, Reference};
+use crate::plot::{Plot, PlotKind, PlotStyle, Reference};
 use crate::source::{Lines, in_order, text_of};
 use crate::table_spec::{TableSpec, read_tables};
 use crate::variant::Variant;
@@ -41,6 +41,8 @@ pub struct Experiment {
     pub design: Design,
     /// Samples before this time of a run are left out.
     pub warm_up: Duration,
+    /// How long after its publication a message's arrivals count. `None`: until the end of the run.
+    pub reach_within: Option<Duration>,
     pub plots: Vec<Plot>,
     pub tables: Vec<TableSpec>,
     /// File with the user's metrics, if the experiment names one.
@@ -95,7 +97,7 @@ impl Experiment {
         let control = variant.apply(lines, &mut table)?;
         let mut experiment =
             Experiment { path: path.to_owned(), seeds: vec![1], variant, control, ..Experiment::default() };
-        let (mut tables, mut origins) = (None, Vec::new());
+        let (mut tables, mut origins, mut repetitions) = (None, Vec::new(), None);
         for (key, value) in in_order(&table) {
             let line = lines.of(key);
             let table = |example: &str| match value.get_ref() {
@@ -132,6 +134,17 @@ impl Experiment {
                 }
                 "seeds" => experiment.seeds = read_seeds(lines, line, value.get_ref())?,
                 "warm_up" => experiment.warm_up = lines.duration(line, "warm_up", &text()?)?,
+                "reach_within" => {
+                    let time = lines.duration(line, "reach_within", &text()?)?;
+                    if time.is_zero() {
+                        return Err(lines.error(line, "`reach_within` must be a time above 0"));
+                    }
+                    experiment.reach_within = Some(time);
+                }
+                "repetitions" => {
+                    let form = "`repetitions` must be the name of one factor; to vary several keys, use [together.NAME]";
+                    repetitions = Some((line, text().map_err(|_| lines.error(line, form))?));
+                }
                 "figures" => {
                     let file = path.with_file_name(text()?);
                     if !file.is_file() {
@@ -172,6 +185,12 @@ impl Experiment {
         experiment.add_default_engine();
         experiment.check_factors(lines)?;
         experiment.design = Design::of(&experiment.factors);
+        if let Some((line, name)) = repetitions {
+            experiment
+                .check_repetitions(&name)
+                .map_err(|why| lines.error(line, format!("`repetitions`: {why}")))?;
+            experiment.design.repetitions = Some(name);
+        }
         experiment.check_plots(lines)?;
         experiment.describe_references(lines, &origins)?;
         if let Some(tables) = tables {
@@ -208,8 +227,17 @@ impl Experiment {
 
     /// The metrics, measures and counters that the file asks for.
     pub fn named_metrics(&self) -> impl Iterator<Item = &str> {
-        let columns = self.tables.iter().flat_map(|table| &table.columns).map(String::as_str);
-        self.plots.iter().flat_map(Plot::measured).chain(columns)
+        self.named_metrics_with_lines().map(|(_, name)| name)
+    }
+
+    /// The same, each with the line of its plot or table.
+    pub fn named_metrics_with_lines(&self) -> impl Iterator<Item = (usize, &str)> {
+        let columns =
+            self.tables.iter().flat_map(|table| table.columns.iter().map(|name| (table.line, name.as_str())));
+        self.plots
+            .iter()
+            .flat_map(|plot| plot.measured().into_iter().map(|name| (plot.line, name)))
+            .chain(columns)
     }
 
     /// Names of the factors, and of the keys that only change together with others. A single program is none.
@@ -273,6 +301,19 @@ impl Experiment {
         Ok(())
     }
 
+    fn check_repetitions(&self, name: &str) -> Result<(), String> {
+        if name.parse::<f64>().is_ok() {
+            return Err("it names a factor, such as \"churn\"; `seeds` sets the number of runs".to_owned());
+        }
+        self.design.require(name)?;
+        let sets =
+            |factor: &&Factor| factor.levels.iter().flat_map(|level| &level.sets).any(|set| set.name == name);
+        match self.factors.iter().find(sets) {
+            Some(factor) => Err(format!("`{name}` changes with `{}`, so name that instead", factor.name)),
+            None => Ok(()),
+        }
+    }
+
     /// Gives the references their origins. If a file describes one, it has to describe all.
     fn describe_references(&mut self, lines: &Lines<'_>, origins: &[(&str, Origin)]) -> Result<(), Failure> {
         for plot in self.plots.iter_mut().filter(|_| !origins.is_empty()) {
@@ -319,6 +360,12 @@ impl Experiment {
             let checked = self.design.check_view(&plot.factors(), &mut only, "`by`, `panels` or `only`");
             checked.map_err(|why| lines.error(plot.line, why))?;
             plot.only = only;
+            if let (PlotKind::Versus { along, .. }, None) = (&plot.kind, plot.style)
+                && self.design.levels(along).is_none_or(|levels| levels.unit().is_none())
+            {
+                // Names have no order, so a line between their points would mean nothing.
+                plot.style = Some(PlotStyle::Points);
+            }
         }
         Ok(())
     }
@@ -497,6 +544,17 @@ only = { instances = 20, churn = "none" }
                 "cdf = \"",
                 "over = 'receivers'\nmessages = 1\ncdf = \"a/",
                 "17: over = \"receivers\" can't tell",
+            ),
+            ("for = \"40s\"", "repetitions = 5", "5: `repetitions`: it names a factor"),
+            ("for = \"40s\"", "repetitions = 'chrun'", "5: `repetitions`: `chrun` is not a factor"),
+            ("for = \"40s\"", "repetitions = ['churn']", "5: `repetitions` must be the name of one factor"),
+            ("for = \"40s\"", "reach_within = '0s'", "5: `reach_within` must be a time above 0"),
+            ("cdf = ", "style = 'box'\ncdf = ", "18: style = \"box\" needs a factor in `x`"),
+            ("by = \"protocol\"", "style = 'heatmap'", "14: style = \"heatmap\" needs a factor in `by`"),
+            (
+                "by = ",
+                "style = 'box'\nlog = 'x'\nby = ",
+                "14: style = \"box\" spaces the levels of `x` evenly",
             ),
             ("cdf = ", "bin = 2\ncdf = ", "18: `bin` needs `histogram`"),
             ("cdf = ", "log = \"z\"\ncdf = ", "18: `log` must be one of \"x\", \"y\", \"xy\", not \"z\""),

@@ -1,13 +1,17 @@
 //! The mean of a metric over the seeds, with its confidence interval.
 
+use std::collections::BTreeMap;
+
 use splay_chart::{in_detail, with_margin};
 use statrs::distribution::{ContinuousCDF, StudentsT};
+
+use crate::row::RunRecord;
 
 /// Mean of some runs, and half the width of its 95 % confidence interval.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Estimate {
     pub mean: f64,
-    /// `None` for a single run.
+    /// `None` for a single run, and for an infinite mean.
     pub margin: Option<f64>,
     /// Number of runs that have a value.
     pub n: usize,
@@ -22,7 +26,27 @@ pub fn mean(values: &[f64]) -> Option<f64> {
     Some(if are_equal { first } else { values.iter().sum::<f64>() / values.len() as f64 })
 }
 
+/// The independent values among those of some runs. If the levels of a factor are `pooled`, these are the levels' means, because
+/// runs with the same trace or topology resemble each other. Counting each of them would make the interval too narrow.
+pub fn independent<'a>(pooled: Option<&str>, runs: impl Iterator<Item = (&'a RunRecord, f64)>) -> Vec<f64> {
+    let Some(factor) = pooled else { return runs.map(|(_, value)| value).collect() };
+    let mut levels: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
+    for (run, value) in runs {
+        levels.entry(&run.levels[factor]).or_default().push(value);
+    }
+    levels.values().filter_map(|values| mean(values)).collect()
+}
+
 impl Estimate {
+    /// The mean of a metric over the runs that have it.
+    pub fn of_metric<'a>(
+        pooled: Option<&str>,
+        runs: impl Iterator<Item = &'a RunRecord>,
+        metric: &str,
+    ) -> Option<Estimate> {
+        Estimate::of(&independent(pooled, runs.filter_map(|run| Some((run, *run.figures.get(metric)?)))))
+    }
+
     pub fn of(values: &[f64]) -> Option<Estimate> {
         Estimate::among(values, 1)
     }
@@ -31,7 +55,7 @@ impl Estimate {
     /// of 95 % each, some would be wrong.
     pub fn among(values: &[f64], estimates: usize) -> Option<Estimate> {
         let (mean, count) = (mean(values)?, values.len() as f64);
-        let margin = (values.len() > 1).then(|| {
+        let margin = (values.len() > 1 && mean.is_finite()).then(|| {
             let variance = values.iter().map(|value| (value - mean).powi(2)).sum::<f64>() / (count - 1.0);
             let students = StudentsT::new(0.0, 1.0, count - 1.0).expect("one degree of freedom or more");
             students.inverse_cdf(1.0 - 0.025 / estimates.max(1) as f64) * (variance / count).sqrt()
@@ -57,6 +81,7 @@ impl std::fmt::Display for Estimate {
 }
 
 fn joined((mean, margin): (String, String)) -> String {
+    let mean = mean.replace("inf", "∞");
     if margin.is_empty() { mean } else { format!("{mean} ± {margin}") }
 }
 

@@ -5,7 +5,7 @@ use splay_machines::{RemotePool, ReturnedFiles};
 
 use crate::RunOptions;
 use crate::engine::Engine;
-use crate::faults::EVENTS;
+use crate::events::EVENTS;
 use crate::loaded::Loaded;
 use crate::own_testbed::OwnTestbed;
 use crate::plan::PlannedRun;

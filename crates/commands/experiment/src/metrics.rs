@@ -29,6 +29,10 @@ pub const OF_ENGINE: [&str; 5] = ["duration", LIVE, "messages", "bytes", "calls"
 /// The only counter that is a state, and no sum over its interval.
 pub const LIVE: &str = "live";
 
+/// The metrics of the nodes' processors, which runs only get if the file names them.
+pub const CPU_SECONDS: &str = "cpu_seconds";
+pub const UTILIZATION: &str = "utilization";
+
 /// Nanoseconds to which the tables of a run truncate times.
 pub const CLOCK_TICK: i64 = 1000;
 
@@ -248,14 +252,23 @@ pub fn seconds_after(metrics: &Metrics, warm_up: Duration) -> f64 {
 
 /// `messages` for `engine.messages`. `None`: that is no name of the engine's.
 pub fn without_prefix(name: &str) -> Option<&str> {
-    name.strip_prefix(ENGINE)
-        .filter(|bare| OF_ENGINE.contains(&split_group(bare).1) || is_traffic(bare) || is_drops(bare))
+    name.strip_prefix(ENGINE).filter(|bare| {
+        OF_ENGINE.contains(&split_group(bare).1)
+            || is_traffic(bare)
+            || is_drops(bare)
+            || is_processor_metric(bare)
+    })
+}
+
+/// Whether a name is [`CPU_SECONDS`] or [`UTILIZATION`], perhaps with a group.
+pub fn is_processor_metric(name: &str) -> bool {
+    [CPU_SECONDS, UTILIZATION].contains(&split_group(name).1)
 }
 
 /// Whether a name, with or without the prefix, is one of those that the engine divides by the live nodes.
 pub fn is_for_each_node(name: &str) -> bool {
     let bare = name.strip_prefix(ENGINE).unwrap_or(name);
-    is_traffic(bare) || is_drops(bare) || bare == "calls"
+    is_traffic(bare) || is_drops(bare) || ["calls", CPU_SECONDS].contains(&bare)
 }
 
 /// Whether a name means a metric of the engine, given the names of all metrics.
@@ -309,7 +322,7 @@ pub fn is_in_summary(name: &str, names: &BTreeSet<&str>) -> bool {
 }
 
 /// Data that vary within a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Series<'a> {
     /// A statistic of the samples of a measure.
     Samples(&'a str, Statistic),

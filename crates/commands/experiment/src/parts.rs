@@ -1,4 +1,5 @@
-//! The samples, counters, instances, traffic, drops and faults of one run, each as a gzip member with the run in its first column.
+//! The samples, counters, instances, traffic, drops, faults and sessions of one run, each as a gzip member with the run in its
+//! first column.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -17,12 +18,13 @@ use splay_reporters::summary::Summary;
 use splay_reporters::{counters, traffic};
 
 use crate::faults::{self, FaultTime};
+use crate::sessions::{self, Session};
 
 /// The load of each instance, from the summary of the run.
 pub const INSTANCES: &str = "instances.csv";
 
 /// Tables that the engines write, and their columns. The first column of the file of all runs is the run.
-pub const TABLES: [(&str, &str); 7] = [
+pub const TABLES: [(&str, &str); 8] = [
     ("samples.csv", "seconds,instance,measure,value,key,group,site"),
     ("counters.csv", counters::COLUMNS),
     (
@@ -34,6 +36,7 @@ pub const TABLES: [(&str, &str); 7] = [
     (traffic::DROPS_NAME, traffic::DROPS_COLUMNS),
     (traffic::WIRE_NAME, traffic::WIRE_COLUMNS),
     (faults::NAME, faults::COLUMNS),
+    (sessions::NAME, sessions::COLUMNS),
 ];
 
 /// The number of columns that a run has in a table, apart from the run itself. Parts have no header, so a run can only lack the
@@ -74,6 +77,7 @@ pub fn keep_parts(results: &Path, run: &str, summary: Option<&Summary>) -> Resul
         write_instances(results, TABLES[2].1, summary)?;
     }
     faults::write(results)?;
+    sessions::write(results, summary)?;
     for (name, _) in TABLES {
         let path = results.join(name);
         let text = match fs::read(&path) {
@@ -190,9 +194,30 @@ pub fn fault_times(folder: &Path) -> Vec<FaultTime> {
     read_part(folder, faults::NAME).into_deserialize().flatten().collect()
 }
 
+/// The sessions of a stored run. Releases up to 0.7.0 kept none, but they are known if all nodes were live throughout.
+pub fn sessions(folder: &Path) -> Option<Vec<Session>> {
+    let sessions: Vec<Session> = read_part(folder, sessions::NAME).into_deserialize().flatten().collect();
+    if !sessions.is_empty() {
+        return Some(sessions);
+    }
+    let whole = |node: Instance| {
+        let session = Session { instance: node.number, start: 0.0, end: None, exit: None };
+        (node.starts == 1 && node.live == Some(1.0)).then_some(session)
+    };
+    let sessions: Vec<Session> = instances(folder).into_iter().map(whole).collect::<Option<_>>()?;
+    (!sessions.is_empty()).then_some(sessions)
+}
+
 /// Tables that a repeated simulation gives again.
-pub const REPEATED: [&str; 6] =
-    [TABLES[0].0, counters::NAME, traffic::NAME, traffic::DROPS_NAME, traffic::WIRE_NAME, faults::NAME];
+pub const REPEATED: [&str; 7] = [
+    TABLES[0].0,
+    counters::NAME,
+    traffic::NAME,
+    traffic::DROPS_NAME,
+    traffic::WIRE_NAME,
+    faults::NAME,
+    sessions::NAME,
+];
 
 /// The rows of one of the tables in [`REPEATED`], without the `ignored` columns. Releases differ in which texts they
 /// guard against spreadsheets, so these are the original ones.

@@ -90,8 +90,13 @@ pub fn all_runs(
 ) -> Vec<PlannedRun> {
     let mut combinations = combinations(experiment, programs, parse);
     combinations.sort_by_key(PlannedRun::instances);
-    let with_seed =
-        |seed: u64| combinations.iter().map(move |run| PlannedRun { seed, seeding, ..run.clone() });
+    let with_seed = |seed: u64| {
+        combinations.iter().map(move |run| PlannedRun {
+            seed: experiment.design.seed(seed, &run.levels),
+            seeding,
+            ..run.clone()
+        })
+    };
     experiment.seeds.iter().flat_map(|&seed| with_seed(seed)).collect()
 }
 

@@ -31,6 +31,8 @@ use crate::tolerance::{Difference, Tolerance};
 pub struct Plot {
     pub line: usize,
     pub kind: PlotKind,
+    /// `None`: the kind of plot and its levels decide.
+    pub style: Option<PlotStyle>,
     /// The further names of a list in `y` or `cdf`. Each has lines of its own.
     pub further_y: Vec<String>,
     /// For a CDF over nodes, who should have recorded a sample. `None`: fractions are of the samples.
@@ -72,6 +74,25 @@ pub enum PlotKind {
     /// Fraction of the samples of a measure in intervals of this width, all seeds together.
     Histogram { measure: String, bin: f64 },
 }
+
+/// How a plot over a factor, or `along` one, is drawn.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PlotStyle {
+    Line,
+    /// Points without a line between them.
+    Points,
+    /// Percentiles instead of a mean.
+    Box,
+    /// A coloured cell for each mean, with a row for each line.
+    HeatMap,
+}
+
+const STYLES: [(&str, PlotStyle); 4] = [
+    ("line", PlotStyle::Line),
+    ("points", PlotStyle::Points),
+    ("box", PlotStyle::Box),
+    ("heatmap", PlotStyle::HeatMap),
+];
 
 /// How an axis is drawn.
 #[derive(Debug, Clone, PartialEq)]
@@ -122,7 +143,7 @@ pub enum ReferenceSource {
 }
 
 /// All keys of a plot.
-const KEYS: [&str; 31] = [
+const KEYS: [&str; 32] = [
     "x",
     "y",
     "along",
@@ -131,6 +152,7 @@ const KEYS: [&str; 31] = [
     "over",
     "messages",
     "histogram",
+    "style",
     "by",
     "panels",
     "only",
@@ -284,6 +306,7 @@ impl Plot {
             references.push(Reference { name, source, origin: None });
         }
         let audience_line = texts.get("over").or(texts.get("messages")).map(|key| key.0);
+        let style_line = texts.get("style").map_or(line, |key| key.0);
         let widths = [texts.get("every").map(|every| every.0), texts.get("bin").map(|bin| bin.0)];
         let mut time =
             |name: &str| texts.remove(name).map(|(at, text)| lines.duration(at, name, &text)).transpose();
@@ -307,6 +330,8 @@ impl Plot {
             }
         };
         let log = choice("log", &["x", "y", "xy"])?;
+        let style_name = choice("style", &STYLES.map(|(name, _)| name))?;
+        let style = STYLES.iter().find(|(name, _)| *name == style_name).map(|(_, style)| *style);
         let over = choice("over", &OVER)?;
         let size = if choice("size", &["column", "page"])? == "column" { Size::Column } else { Size::Page };
         let tolerance = match texts.remove("tolerance") {
@@ -373,9 +398,10 @@ impl Plot {
         let audience = Audience::of(&over, text("messages"))
             .map_err(|why| lines.error(audience_line.unwrap_or(line), why))?;
         let (panels, title) = (text("panels"), text("title"));
-        Ok(Plot {
+        let plot = Plot {
             line,
             kind,
+            style,
             further_y,
             audience,
             is_tail,
@@ -391,7 +417,32 @@ impl Plot {
             references,
             tolerance,
             differs,
-        })
+        };
+        plot.check_style()
+            .map_err(|why| lines.error(style_line, format!("style = \"{style_name}\" {why}")))?;
+        Ok(plot)
+    }
+
+    fn check_style(&self) -> Result<(), &'static str> {
+        let scales_x = self.x.is_log || self.x.times != 1.0 || self.x.range.is_some();
+        match (self.style, &self.kind) {
+            (None, _)
+            | (
+                Some(PlotStyle::Line | PlotStyle::Points),
+                PlotKind::Metric { .. } | PlotKind::Versus { .. },
+            ) => Ok(()),
+            (Some(PlotStyle::Line | PlotStyle::Points), _) => Err("needs a factor in `x` or in `along`"),
+            (Some(PlotStyle::HeatMap), PlotKind::Metric { .. })
+                if self.by.is_empty() || !self.further_y.is_empty() =>
+            {
+                Err("needs a factor in `by` for its rows, and a single metric in `y`")
+            }
+            (_, PlotKind::Metric { .. }) if scales_x => Err(
+                "spaces the levels of `x` evenly, so it can't have `x_times`, `x_range` or a logarithmic x axis",
+            ),
+            (_, PlotKind::Metric { .. }) => Ok(()),
+            _ => Err("needs a factor in `x`, and a measure or a metric in `y`"),
+        }
     }
 }
 

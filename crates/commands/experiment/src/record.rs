@@ -24,7 +24,7 @@ use splay_reporters::summary::{SUMMARY, Summary};
 
 use crate::blame::Trouble;
 use crate::engine::Engine;
-use crate::faults::EVENTS;
+use crate::events::EVENTS;
 use crate::loaded::Loaded;
 use crate::plan::PlannedRun;
 use crate::program::file_name;

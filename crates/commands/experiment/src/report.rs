@@ -75,10 +75,11 @@ impl Report<'_> {
         self.records.iter().flat_map(|record| record.figures.keys().map(String::as_str)).collect()
     }
 
-    /// Factors with several levels.
+    /// Factors with several levels, apart from the one whose levels are repetitions.
     pub fn varied(&self) -> Vec<&str> {
         let factors = self.experiment.factors.iter().filter(|factor| factor.levels.len() > 1);
-        factors.map(|factor| factor.name.as_str()).collect()
+        let names = factors.map(|factor| factor.name.as_str());
+        names.filter(|name| self.experiment.design.repetitions.as_deref() != Some(name)).collect()
     }
 
     /// Metrics that the plots show; without plots, the mean of each measure and the counters.
@@ -107,7 +108,11 @@ impl Report<'_> {
         let specs = table_spec::chosen(&self.experiment.tables, name)?;
         let mut tables: Vec<Table> = specs.iter().map(|spec| self.paper_table(spec, format)).collect();
         if tables.is_empty() {
-            tables.push(self.summary(format)?);
+            let summary = self.summary(format)?;
+            match terminal_width().filter(|_| format == Format::Text) {
+                Some(width) => tables.extend(summary.divided(self.varied().len(), width)),
+                None => tables.push(summary),
+            }
         } else if tables.len() > 1 && format.is_csv() {
             print_status("CSV holds only the first table; --table chooses another");
             tables.truncate(1);
@@ -115,8 +120,7 @@ impl Report<'_> {
         if name.is_none() && !format.is_csv() {
             let compared =
                 self.experiment.plots.iter().zip(comparisons).filter(|(_, all)| !all.rows.is_empty());
-            tables
-                .extend(compared.map(|(plot, all)| verdicts::table(plot, all, self.experiment.seeds.len())));
+            tables.extend(compared.map(|(plot, all)| verdicts::table(plot, all, self.repetitions(plot))));
         }
         // Tables of the file are always written as LaTeX too.
         if format == Format::Latex || !specs.is_empty() {
@@ -124,6 +128,13 @@ impl Report<'_> {
             warnings.iter().for_each(|warning| print_status(warning));
         }
         Ok(tables.iter().map(|table| table.print(format)).collect::<Vec<_>>().join("\n"))
+    }
+
+    /// The number of values behind a complete mean of a plot.
+    fn repetitions(&self, plot: &Plot) -> usize {
+        let pooled = self.experiment.design.pooled(&plot.factors(), &plot.only);
+        let factor = self.experiment.factors.iter().find(|factor| Some(factor.name.as_str()) == pooled);
+        factor.map_or(self.experiment.seeds.len(), |factor| factor.levels.len())
     }
 
     /// Name of a plot in messages.
@@ -242,6 +253,14 @@ impl Report<'_> {
         }
         writer.into_inner().expect("writing into memory does not fail")
     }
+}
+
+/// The width of the terminal on standard output, or else the variable `COLUMNS`. A script that reads the output gets whole rows.
+fn terminal_width() -> Option<usize> {
+    let of_terminal =
+        rustix::termios::tcgetwinsize(std::io::stdout()).ok().map(|size| usize::from(size.ws_col));
+    let of_variable = std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
+    of_terminal.into_iter().chain(of_variable).find(|width| *width > 0)
 }
 
 /// Columns of `runs.csv` before the factors.

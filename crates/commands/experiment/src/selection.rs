@@ -70,7 +70,9 @@ fn add_levels(experiment: &mut Experiment, key: &str, list: &str) {
             experiment.plots.iter_mut().for_each(|plot| plot.tolerance = None);
         }
     }
+    let repetitions = experiment.design.repetitions.take();
     experiment.design = Design::of(&experiment.factors);
+    experiment.design.repetitions = repetitions;
 }
 
 /// A factor of numbers takes another one if its values differ only by these numbers, as `5 = "at 50s crash 5%"` does from the

@@ -7,7 +7,19 @@ use crate::interval::mean;
 /// The units of a percentile in one percent.
 const PER_PERCENT: u32 = 10_000;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Parses a percentage such as `99.9` into millionths. It has only one spelling.
+pub fn percent(text: &str) -> Option<u32> {
+    let percent = text.parse::<f64>().ok().filter(|percent| (0.0..=100.0).contains(percent))?;
+    let share = (percent * f64::from(PER_PERCENT)).round() as u32;
+    ((f64::from(share) / f64::from(PER_PERCENT)).to_string() == text).then_some(share)
+}
+
+/// How many of `count` values make up at least this many millionths.
+pub fn rank(count: usize, share: u32) -> usize {
+    (count * share as usize).div_ceil(100 * PER_PERCENT as usize)
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Statistic {
     Count,
     /// Samples per second.
@@ -16,10 +28,13 @@ pub enum Statistic {
     /// In millionths, so that its rank is exact.
     Percentile(u32),
     Mean,
+    /// The share of the samples above a threshold.
+    Above(f64),
+    Below(f64),
 }
 
 impl Statistic {
-    /// The statistics that each measure has. Other percentiles exist where the experiment names them.
+    /// The statistics that each measure has. The others exist where the experiment names them.
     pub const STORED: [Statistic; 5] = [
         Statistic::Count,
         Statistic::Rate,
@@ -38,17 +53,24 @@ impl Statistic {
                 format!("{measure}.p{}", f64::from(share) / f64::from(PER_PERCENT))
             }
             Statistic::Mean => format!("{measure}.mean"),
+            Statistic::Above(threshold) => format!("{measure}.above{threshold}"),
+            Statistic::Below(threshold) => format!("{measure}.below{threshold}"),
         }
     }
 
     /// Splits `hops.p99.9` into measure and statistic.
     pub fn split(name: &str) -> Option<(&str, Statistic)> {
-        let percent = name.rsplit_once(".p").and_then(|(_, number)| number.parse::<f64>().ok());
-        let percentile = percent
-            .filter(|percent| (0.0..=100.0).contains(percent))
-            .map(|percent| Statistic::Percentile((percent * f64::from(PER_PERCENT)).round() as u32));
+        let threshold = |word: &str, statistic: fn(f64) -> Statistic| {
+            let (measure, number) = name.rsplit_once(word)?;
+            Some((measure, statistic(number.parse().ok().filter(|number: &f64| number.is_finite())?)))
+        };
+        let percentile =
+            name.rsplit_once(".p").and_then(|(_, number)| percent(number)).map(Statistic::Percentile);
         let mut statistics = Statistic::STORED.into_iter().chain(percentile);
-        statistics.find_map(|statistic| Some((name.strip_suffix(&statistic.name(""))?, statistic)))
+        statistics
+            .find_map(|statistic| Some((name.strip_suffix(&statistic.name(""))?, statistic)))
+            .or_else(|| threshold(".above", Statistic::Above))
+            .or_else(|| threshold(".below", Statistic::Below))
     }
 
     pub fn is_stored(self) -> bool {
@@ -60,6 +82,11 @@ impl Statistic {
         matches!(self, Statistic::Count | Statistic::Rate)
     }
 
+    /// Whether it has the unit of the samples.
+    pub fn has_unit(self) -> bool {
+        matches!(self, Statistic::Median | Statistic::Percentile(_) | Statistic::Mean)
+    }
+
     /// Computes it for the values of a time of this length. May sort them.
     pub fn of(self, values: &mut [f64], seconds: f64) -> Option<f64> {
         if matches!(self, Statistic::Median | Statistic::Percentile(_)) {
@@ -69,18 +96,37 @@ impl Statistic {
             Statistic::Count => Some(values.len() as f64),
             Statistic::Rate => (seconds > 0.0).then(|| values.len() as f64 / seconds),
             Statistic::Median => median(values),
-            Statistic::Percentile(share) => {
-                let rank = (values.len() * share as usize).div_ceil(100 * PER_PERCENT as usize);
-                values.get(rank.saturating_sub(1)).copied()
-            }
+            Statistic::Percentile(share) => values.get(rank(values.len(), share).saturating_sub(1)).copied(),
             Statistic::Mean => mean(values),
+            Statistic::Above(threshold) => share(values, |value| value > threshold),
+            Statistic::Below(threshold) => share(values, |value| value < threshold),
         }
     }
+}
+
+fn share(values: &[f64], is_counted: impl Fn(f64) -> bool) -> Option<f64> {
+    let count = values.iter().filter(|value| is_counted(**value)).count();
+    (!values.is_empty()).then(|| count as f64 / values.len() as f64)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_sample_at_the_threshold_is_neither_above_nor_below() {
+        for (ending, expected) in
+            [("above0.50", 0.5), ("below5e-1", 0.25), ("above-1", 0.75), ("below-1", 0.0)]
+        {
+            let name = format!("delay.{ending}");
+            let (measure, statistic) = Statistic::split(&name).unwrap();
+            let share = statistic.of(&mut [-1.0, 0.5, 2.0, f64::INFINITY], 1.0);
+            assert_eq!((measure, share), ("delay", Some(expected)), "{name}");
+        }
+        for name in ["a.above", "a.abovenan", "a.belowinf", "a.above5ms"] {
+            assert_eq!(Statistic::split(name), None, "{name}");
+        }
+    }
 
     #[test]
     fn a_percentile_is_the_value_of_its_rank() {

@@ -36,6 +36,8 @@
 mod align;
 mod latex;
 
+use std::ops::Range;
+
 use clap::ValueEnum;
 use splay_chart::{one_line, spreadsheet_text};
 use splay_overlay_svg::svg::escape;
@@ -90,6 +92,23 @@ impl Table {
             Format::Latex => latex::tabular(self),
             Format::Csv | Format::Tidy => csv(&self.with_one_header()),
         }
+    }
+
+    /// Divides a table without groups into parts that are at most `width` characters wide as text. Each part repeats the first
+    /// `repeated` columns, and has at least one other.
+    pub fn divided(&self, repeated: usize, width: usize) -> Vec<Table> {
+        let part = |columns: Range<usize>| {
+            let cells = |row: &Vec<String>| [&row[..repeated], &row[columns.clone()]].concat();
+            Table::from(self.rows.iter().map(cells).collect::<Rows>())
+        };
+        let fits = |columns| aligned(&part(columns).rows).lines().all(|line| line.width() <= width);
+        let (mut parts, mut start, count) = (Vec::new(), repeated, self.rows[0].len());
+        while start < count {
+            let end = (start + 2..=count).take_while(|end| fits(start..*end)).last().unwrap_or(start + 1);
+            parts.push(part(start..end));
+            start = end;
+        }
+        parts
     }
 
     /// Says which characters the table lacks in LaTeX.

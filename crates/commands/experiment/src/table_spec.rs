@@ -49,7 +49,7 @@ pub fn read_tables(
     };
     let mut tables: Vec<TableSpec> = Vec::new();
     for (number, item) in (1..).zip(items) {
-        let mut table = TableSpec::read(lines, item, number, factors)?;
+        let mut table = TableSpec::read(lines, item, number, factors, design)?;
         table.check(design).map_err(|why| lines.error(table.line, why))?;
         // Some file systems do not distinguish letters by their case.
         if tables.iter().any(|earlier| earlier.name.eq_ignore_ascii_case(&table.name)) {
@@ -76,6 +76,7 @@ impl TableSpec {
         item: Value<'_, '_>,
         number: usize,
         factors: &[Factor],
+        design: &Design,
     ) -> Result<TableSpec, Failure> {
         let line = lines.of(item);
         let DeValue::Table(keys) = item.get_ref() else {
@@ -86,8 +87,10 @@ impl TableSpec {
             table.set(key.get_ref(), value.get_ref()).map_err(|why| lines.error(lines.of(key), why))?;
         }
         if !keys.keys().any(|key| key.get_ref() == "rows") {
-            let is_free =
-                |name: &String| table.across.as_ref() != Some(name) && !table.only.contains_key(name);
+            let is_free = |name: &String| {
+                ![&table.across, &design.repetitions].map(Option::as_ref).contains(&Some(name))
+                    && !table.only.contains_key(name)
+            };
             let varied = factors.iter().filter(|factor| factor.levels.len() > 1);
             table.rows = varied.map(|factor| factor.name.clone()).filter(is_free).collect();
         }

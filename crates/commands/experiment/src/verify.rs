@@ -267,7 +267,7 @@ fn conclude(runs: &[Cause], files: &[Cause], altered_files: usize) -> String {
 /// Whether two computations of a metric gave the same.
 fn are_same(then: Option<f64>, now: Option<f64>) -> bool {
     match (then, now) {
-        (Some(then), Some(now)) => then == now || (then - now).abs() <= TOLERANCE * then.abs().max(now.abs()),
+        (Some(then), Some(now)) => then == now || (then - now).abs() <= TOLERANCE * then.abs().min(now.abs()),
         (then, now) => then == now,
     }
 }

@@ -73,6 +73,12 @@ impl Loaded {
         self.warn_of_lost_kinds(records, &mut all)?;
         self.warn_of_other_machines(records, &mut all)?;
         all.extend(crate::departures::failed_requests(&self.experiment, records));
+        all.extend(crate::departures::missed_messages(&self.experiment, records));
+        if let Some(factor) = &self.experiment.design.repetitions {
+            all.push(format!(
+                "note: the levels of `{factor}` are repetitions: each level's runs are averaged first, and n counts the levels"
+            ));
+        }
         warn_of_late_warm_ups(records, &mut all);
         self.warn_of_divided_seconds(records, &mut all);
         warn_of_equal_samples(records, &mut all);

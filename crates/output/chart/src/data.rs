@@ -1,7 +1,7 @@
 //! Writes the numbers of a chart as tidy CSV: a row for each point.
 
 use crate::text::spreadsheet_text;
-use crate::{Chart, Source};
+use crate::{BOX_PERCENTILES, Chart, Source, Style};
 
 /// The headers of the CSV. No two are the same, and the names of the axes keep theirs before the later ones.
 pub struct Columns {
@@ -15,6 +15,7 @@ pub struct Columns {
     pub x_margin: String,
     pub along: String,
     pub spread: [String; 2],
+    pub percentiles: [String; 4],
 }
 
 impl Source {
@@ -50,7 +51,8 @@ impl Chart {
             n: unique("n"),
             source: unique("source"),
             x_margin: unique("x_margin"),
-            spread: ["lowest", "highest"].map(unique),
+            spread: ["lowest", "highest"].map(&mut unique),
+            percentiles: BOX_PERCENTILES.map(|percent| unique(&format!("p{percent}"))),
         }
     }
 
@@ -64,19 +66,20 @@ impl Chart {
         self.csv_without(if self.along.is_empty() { 2 } else { 0 }, self.has_spread())
     }
 
-    /// Leaves out the last columns, and can add the spread instead.
+    /// Leaves out the last columns, and can add the spread instead. Boxes always have their percentiles.
     fn csv_without(&self, left_out: usize, adds_spread: bool) -> Vec<u8> {
         let mut writer = csv::Writer::from_writer(Vec::new());
         let first = usize::from(self.panels.len() <= 1);
-        let mut write = |cells: [String; 9], spread: [String; 2]| {
+        let mut write = |cells: [String; 9], spread: [String; 2], percentiles: [String; 4]| {
+            let spread = spread.iter().filter(|_| adds_spread);
+            let percentiles = percentiles.iter().filter(|_| self.style == Style::Boxes);
             writer
-                .write_record(
-                    cells[first..cells.len() - left_out].iter().chain(spread.iter().filter(|_| adds_spread)),
-                )
+                .write_record(cells[first..cells.len() - left_out].iter().chain(spread).chain(percentiles))
                 .expect("writing into memory does not fail");
         };
-        let Columns { panel, line, x, y, margin, n, source, x_margin, along, spread } = self.columns();
-        write([panel, line, x, y, margin, n, source, x_margin, along], spread);
+        let Columns { panel, line, x, y, margin, n, source, x_margin, along, spread, percentiles } =
+            self.columns();
+        write([panel, line, x, y, margin, n, source, x_margin, along], spread, percentiles);
         let optional = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
         for panel in &self.panels {
             for line in &panel.lines {
@@ -95,6 +98,7 @@ impl Chart {
                             spreadsheet_text(point.label.as_deref().unwrap_or_default()),
                         ],
                         [0, 1].map(|end| optional(point.spread.map(|ends| ends[end]))),
+                        [0, 1, 2, 3].map(|at| optional(point.percentiles.map(|all| all[at]))),
                     );
                 }
             }

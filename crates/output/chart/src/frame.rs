@@ -26,8 +26,11 @@ impl Frame {
         self.left + self.x.position(x).unwrap_or_default() * (self.right - self.left)
     }
 
-    /// The row of a value. A value that a logarithmic axis lacks is at the lower edge.
+    /// The row of a value. A value that a logarithmic axis lacks is at the lower edge, and an infinite one at the upper edge.
     pub fn pixel_y(&self, y: f64) -> f64 {
+        if y == f64::INFINITY {
+            return self.top;
+        }
         self.bottom - self.y.position(y).unwrap_or_default() * (self.bottom - self.top)
     }
 

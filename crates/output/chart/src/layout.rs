@@ -6,9 +6,10 @@ use crate::events::{self, Events};
 use crate::font::{widest, wrap};
 use crate::frame::Frame;
 use crate::legend::Legend;
-use crate::lines::{draw_bands, draw_lines};
+use crate::lines::{INFINITE, draw_bands, draw_lines};
 use crate::number::tick_labels;
 use crate::picture::{Anchor, Picture, Stroke, TEXT_COLOUR, TextStyle};
+use crate::text::one_line;
 use crate::ticks::{TICK_SIZE, Ticks};
 use crate::{Chart, Panel, Point, Source, Style};
 
@@ -40,10 +41,12 @@ impl Chart {
 
         let (x, y) = self.scales();
         let (columns, rows) = self.grid();
-        let frame_height = if self.is_narrow || columns > 1 { 200.0 } else { 340.0 };
-        let y_label = wrap(&self.y.label, LABEL.size, frame_height * rows as f64);
-        let y_ticks = y.ticks(MOST_Y_TICKS);
-        let y_tick_labels = tick_labels(&y_ticks, self.y.unit);
+        let is_heat_map = self.style == Style::HeatMap;
+        let (y_ticks, y_tick_labels) = self.y_ticks(&y);
+        let frame_height =
+            Y_TICK.height(y_ticks.len()).max(if self.is_narrow || columns > 1 { 200.0 } else { 340.0 });
+        let y_label = if is_heat_map { &self.legend } else { &self.y.label };
+        let y_label = wrap(y_label, LABEL.size, frame_height * rows as f64);
         let y_label_width = LABEL.height(y_label.len());
         let left = (y_label_width + widest(&y_tick_labels, TICK_SIZE) + 3.0 * GAP).ceil();
         // Only a label of the y axis with many lines leaves no room.
@@ -61,7 +64,17 @@ impl Chart {
 
         let legend = Legend::of(self);
         let below_title = GAP + TITLE.height(title.len()) + if title.is_empty() { 0.0 } else { GAP };
-        let top = legend.draw(&mut picture, (left, right - GAP), below_title) + GAP;
+        let top = GAP
+            + if is_heat_map {
+                self.draw_colour_bar(
+                    &mut picture,
+                    (left, right - PANEL_GAP),
+                    below_title,
+                    &legend.notes().join("; "),
+                )
+            } else {
+                legend.draw(&mut picture, (left, right - GAP), below_title)
+            };
         let headings: Vec<Vec<String>> = self
             .panels
             .iter()
@@ -75,7 +88,9 @@ impl Chart {
                 .omissions
                 .push(format!("there is no room for the names of {unnamed} of the marked faults"));
         }
-        let heading_height = HEADING.height(headings.iter().map(Vec::len).max().unwrap_or_default())
+        let has_infinite = !is_heat_map && self.points().any(|point| point.top() == f64::INFINITY);
+        let heading_height = INFINITE.height(usize::from(has_infinite)) / 2.0
+            + HEADING.height(headings.iter().map(Vec::len).max().unwrap_or_default())
             + events::NAME.height(events.iter().map(Events::rows).max().unwrap_or_default())
             + GAP;
         let cell_height = heading_height + frame_height + x_ticks.height() + 2.0 * GAP;
@@ -89,7 +104,9 @@ impl Chart {
             draw_bands(&mut picture, self, &legend, panel, &frame);
             for (&tick, label) in y_ticks.iter().zip(&y_tick_labels) {
                 let at = frame.pixel_y(tick);
-                picture.add_path(vec![(frame.left, at), (frame.right, at)], GRID);
+                if !is_heat_map {
+                    picture.add_path(vec![(frame.left, at), (frame.right, at)], GRID);
+                }
                 // All panels have the same scales.
                 if column == 0 {
                     let anchor = (left - GAP, at - Y_TICK.height(1) / 2.0);
@@ -98,7 +115,11 @@ impl Chart {
             }
             self.draw_x_axis(&mut picture, &x_ticks, &frame);
             events[at].draw_lines(&mut picture, &frame);
-            draw_lines(&mut picture, self, &legend, panel, &frame);
+            if is_heat_map {
+                self.draw_cells(&mut picture, panel, &frame);
+            } else {
+                draw_lines(&mut picture, self, &legend, panel, &frame);
+            }
             if panel.lines.iter().all(|line| line.points.is_empty()) {
                 let middle = (left + frame_width / 2.0, top + frame_height / 2.0);
                 picture.add_text(&["no data".to_owned()], middle, LABEL);
@@ -112,6 +133,17 @@ impl Chart {
         picture.add_text(&x_label, ((left + right - PANEL_GAP) / 2.0, bottom - GAP / 2.0), LABEL);
         picture.height = (bottom + LABEL.height(x_label.len()) + GAP / 2.0).ceil();
         picture
+    }
+
+    /// The ticks of the y axis, and their labels.
+    fn y_ticks(&self, scale: &Scale) -> (Vec<f64>, Vec<String>) {
+        if self.style == Style::HeatMap {
+            let labels = self.rows().into_iter().map(|name| one_line(self.label(name)));
+            return (0_u32..).map(f64::from).zip(labels).unzip();
+        }
+        let ticks = scale.ticks(MOST_Y_TICKS);
+        let labels = tick_labels(&ticks, self.y.unit);
+        (ticks, labels)
     }
 
     /// The same chart as plain curves, with a second point at the end of each interval.
@@ -150,15 +182,21 @@ impl Chart {
         }
         let ends = |value: f64, margin: f64| [value, value - margin, value + margin];
         let half_bar = if let Style::Bars(width) = self.style { width / 2.0 } else { 0.0 };
+        let of_names =
+            |count: usize| Scale::new(std::iter::empty(), false, false, Some((-0.5, count as f64 - 0.5)));
         let x = if self.categories.is_empty() {
             let values = self.points().flat_map(|point| ends(point.x, point.x_margin.unwrap_or(half_bar)));
             Scale::new(values, self.x.is_log, !self.along.is_empty(), self.x.range)
         } else {
-            Scale::new(std::iter::empty(), false, false, Some((-0.5, self.categories.len() as f64 - 0.5)))
+            of_names(self.categories.len())
         };
+        if self.style == Style::HeatMap {
+            return (x, of_names(self.rows().len().max(1)));
+        }
         let values = self
             .points()
-            .flat_map(|point| point.interval().or(point.spread).into_iter().flatten().chain([point.y]));
+            .flat_map(|point| point.interval().or(point.spread).into_iter().flatten().chain([point.y]))
+            .chain(self.points().filter_map(|point| point.percentiles).flatten());
         // Bars stand on the axis, however wide their intervals are.
         let stands_on_zero = self.style == Style::Columns && self.points().all(|point| point.y >= 0.0);
         let values = values.filter(|value| !stands_on_zero || *value >= 0.0);

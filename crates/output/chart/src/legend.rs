@@ -65,7 +65,7 @@ pub struct Look {
     pub is_open: bool,
     /// Distance from the middle of a category, which has the width 1.
     pub shift: f64,
-    /// The width of its bars, if it has [`Style::Columns`].
+    /// The width of its bars, if it has [`Style::Columns`] or [`Style::Boxes`].
     pub column: Option<f64>,
 }
 
@@ -154,7 +154,8 @@ impl<'a> Legend<'a> {
     fn look_of(&self, entry: Entry<'_>) -> Look {
         let measured = || self.entries.iter().filter(|other| other.source == Source::Measured);
         let number_of = |name: &str| measured().position(|other| other.name == name);
-        let column = (self.chart.style == Style::Columns).then(|| COLUMNS_WIDTH / measured().count() as f64);
+        let column = matches!(self.chart.style, Style::Columns | Style::Boxes)
+            .then(|| COLUMNS_WIDTH / measured().count() as f64);
         let shift =
             |number: usize| column.map_or(0.0, |width| (number as f64 + 0.5) * width - COLUMNS_WIDTH / 2.0);
         if entry.source == Source::Measured {
@@ -168,8 +169,8 @@ impl<'a> Legend<'a> {
                 .map(|part| 255 - (f64::from(255 - part) * 0.55_f64.powi(lighter as i32)) as u8);
             return Look {
                 stroke: Stroke { colour, width: 2.0, dashes },
-                is_connected: column.is_none(),
-                mark: (self.chart.style == Style::Points).then_some(MARKS[level % MARKS.len()]),
+                is_connected: column.is_none() && self.chart.style != Style::Marks,
+                mark: self.chart.style.has_marks().then_some(MARKS[level % MARKS.len()]),
                 is_open: false,
                 shift: shift(number),
                 column,
@@ -197,13 +198,20 @@ impl<'a> Legend<'a> {
     /// Texts after the lines: the meaning of the points' labels, and the number of runs behind the means.
     pub fn notes(&self) -> Vec<String> {
         let along = &self.chart.along;
-        let labels = (!along.is_empty()).then(|| format!("labels: {along}"));
+        let labels = (!along.is_empty()).then(|| format!("labels: {}", self.chart.label(along)));
         let runs = || self.chart.points().filter_map(|point| point.n);
         let n = runs().min().zip(runs().max()).map(|(least, most)| {
-            if least == most { counted_seeds(most) } else { format!("{least} to {most} seeds") }
+            if least == most {
+                self.chart.counted(most)
+            } else {
+                format!("{least} to {}", self.chart.counted(most))
+            }
         });
-        let band = self.chart.has_spread().then(|| "band: lowest to highest seed".to_owned());
-        labels.into_iter().chain(n).chain(band).collect()
+        let repetition = if self.chart.repetitions.is_empty() { "seed" } else { "level" };
+        let band = self.chart.has_spread().then(|| format!("band: lowest to highest {repetition}"));
+        let boxes = (self.chart.style == Style::Boxes)
+            .then(|| "boxes: quartiles; whiskers: 5th to 95th percentile".to_owned());
+        labels.into_iter().chain(n).chain(band).chain(boxes).collect()
     }
 
     /// Draws the entries in rows between two columns, below `top`. Returns their lower edge.
@@ -247,8 +255,4 @@ impl<'a> Legend<'a> {
         picture.add_text(&notes, (right, y + (TEXT.height(1) - NOTE.height(1)) / 2.0), NOTE);
         bottom.max(y + TEXT.height(notes.len()) + 2.0)
     }
-}
-
-pub fn counted_seeds(count: usize) -> String {
-    format!("{count} seed{}", if count == 1 { "" } else { "s" })
 }

@@ -1,4 +1,4 @@
-//! Line plots as SVG, PDF and CSV, and as scripts for matplotlib. This file has their data; `layout.rs` turns it into a
+//! Plots as SVG, PDF and CSV, and as scripts for matplotlib. This file has their data; `layout.rs` turns it into a
 //! [`Picture`]. Lines differ by colour, dashes and marks, so that they survive printing in grey.
 
 #![forbid(unsafe_code)]
@@ -8,6 +8,7 @@ mod data;
 mod events;
 mod font;
 mod frame;
+mod heat_map;
 mod layout;
 mod legend;
 mod lines;
@@ -30,10 +31,14 @@ pub use prefix::{data_unit, prefix_of};
 pub use svg::stacked_svg;
 pub use text::{one_line, original_text, spreadsheet_text};
 
+/// The percentiles at the ends of a box's whiskers and at its edges.
+pub const BOX_PERCENTILES: [usize; 4] = [5, 25, 75, 95];
+
 /// A point of a line.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Point {
     pub x: f64,
+    /// An infinite value is marked at the top of the panel.
     pub y: f64,
     /// Half the width of the confidence interval of `y`.
     pub margin: Option<f64>,
@@ -41,6 +46,8 @@ pub struct Point {
     pub x_margin: Option<f64>,
     /// The lowest and the highest of the values behind `y`, which are drawn as a band.
     pub spread: Option<[f64; 2]>,
+    /// The [`BOX_PERCENTILES`] of the values whose median is `y`.
+    pub percentiles: Option<[f64; 4]>,
     /// None of the values behind `y` is negative, so its interval is drawn only down to zero.
     pub is_non_negative: bool,
     /// Number of runs behind the mean.
@@ -56,6 +63,11 @@ impl Point {
     pub(crate) fn interval(&self) -> Option<[f64; 2]> {
         let floor = if self.is_non_negative && self.y >= 0.0 { 0.0 } else { f64::NEG_INFINITY };
         self.margin.map(|margin| [(self.y - margin).max(floor), self.y + margin])
+    }
+
+    /// The highest value that it shows, apart from its interval.
+    pub(crate) fn top(&self) -> f64 {
+        self.percentiles.map_or(self.y, |[.., highest]| highest)
     }
 
     /// A point that is no mean.
@@ -83,6 +95,8 @@ pub struct Chart {
     pub style: Style,
     /// This many measured lines in a row belong together, and share a colour.
     pub lines_per_colour: usize,
+    /// The factor whose levels [`Point::n`] counts; empty if it counts seeds.
+    pub repetitions: String,
     /// As wide as a column of a page with two.
     pub is_narrow: bool,
     /// The texts that pictures show instead of the names of lines, panels and categories. The CSV keeps the names.
@@ -152,6 +166,8 @@ pub enum Source {
 pub enum Style {
     /// Each point has a mark and its intervals.
     Points,
+    /// The same without a line between them.
+    Marks,
     Curve,
     /// A curve on which each value holds for `width` from its point on, but not beyond `end`.
     Intervals {
@@ -166,6 +182,16 @@ pub enum Style {
     Bars(f64),
     /// Each value is a filled bar with its interval. The bars of a category stand side by side.
     Columns,
+    /// Each value is a box with whiskers, and they stand as columns do.
+    Boxes,
+    /// Each value is a coloured cell, and each line a row of them.
+    HeatMap,
+}
+
+impl Style {
+    pub fn has_marks(self) -> bool {
+        matches!(self, Style::Points | Style::Marks)
+    }
 }
 
 impl Chart {
@@ -185,6 +211,7 @@ impl Chart {
             panels: vec![Panel { lines: vec![line], ..Panel::default() }],
             style: Style::Curve,
             lines_per_colour: 1,
+            repetitions: String::new(),
             is_narrow: false,
             labels: BTreeMap::new(),
         }
@@ -193,6 +220,15 @@ impl Chart {
     /// The text that stands for a name in pictures.
     fn label<'a>(&'a self, name: &'a str) -> &'a str {
         self.labels.get(name).map_or(name, String::as_str)
+    }
+
+    /// A number of repetitions, such as `5 seeds`.
+    fn counted(&self, count: usize) -> String {
+        let ending = if count == 1 { "" } else { "s" };
+        match self.repetitions.as_str() {
+            "" => format!("{count} seed{ending}"),
+            factor => format!("{count} level{ending} of {}", self.label(factor)),
+        }
     }
 
     fn category_labels(&self) -> Vec<String> {

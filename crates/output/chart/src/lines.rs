@@ -2,7 +2,7 @@
 
 use crate::font::{widest, wrap};
 use crate::frame::{Frame, distance};
-use crate::legend::{Legend, Look, counted_seeds};
+use crate::legend::{Legend, Look};
 use crate::picture::{Anchor, Colour, Paint, Picture, Pixel, Shape, Stroke, TEXT_COLOUR, TextStyle};
 use crate::{Chart, Line, Panel, Point, Source, Style};
 
@@ -24,13 +24,23 @@ const MOST_ANNOTATED_POINTS: usize = 12;
 /// The share of a line's colour in its band, and in the band's edges. The rest is white.
 const BAND_TINTS: (f64, f64) = (0.14, 0.45);
 
+/// The share of a line's colour in its boxes.
+const BOX_TINT: f64 = 0.3;
+
+/// Half the width of a box, as a share of its column. It's never more than the second number of pixels.
+const BOX_HALF_WIDTH: (f64, f64) = (0.42, 30.0);
+
+pub const INFINITE: TextStyle = TextStyle::new(16.0, Anchor::Middle);
+
+fn tint(colour: Colour, share: f64) -> Colour {
+    colour.map(|part| 255 - (f64::from(255 - part) * share) as u8)
+}
+
 /// Draws the spread of each line. The edges come last, so a band that another one covers can still be followed.
 pub fn draw_bands(picture: &mut Picture, chart: &Chart, legend: &Legend<'_>, panel: &Panel, frame: &Frame) {
     let mut edges = Vec::new();
     for line in panel.lines.iter().filter(|_| chart.has_spread()) {
-        let tint = |share: f64| {
-            legend.look(panel, line).stroke.colour.map(|part| 255 - (f64::from(255 - part) * share) as u8)
-        };
+        let tint = |share: f64| tint(legend.look(panel, line).stroke.colour, share);
         for piece in line.pieces().filter(|piece| piece.iter().any(|point| point.spread.is_some())) {
             let edge = |end: usize| {
                 piece.iter().map(move |point| (point.x, point.spread.map_or(point.y, |ends| ends[end])))
@@ -56,8 +66,9 @@ pub fn draw_lines(picture: &mut Picture, chart: &Chart, legend: &Legend<'_>, pan
     let first_shape = picture.shapes.len();
     let most_runs = chart.points().filter_map(|point| point.n).max();
     let mut labels = Vec::new();
-    for line in &panel.lines {
+    for (number, line) in panel.lines.iter().enumerate() {
         let look = legend.look(panel, line);
+        mark_infinite_points(picture, line, &look, if look.column.is_some() { 0 } else { number }, frame);
         if look.is_connected {
             let paths = frame.visible_paths(&corners(line, chart.style, frame));
             paths.into_iter().for_each(|path| picture.add_path(path, look.stroke));
@@ -71,7 +82,9 @@ pub fn draw_lines(picture: &mut Picture, chart: &Chart, legend: &Legend<'_>, pan
         }
         for point in line.points.iter().filter(|_| look.mark.is_some() || look.column.is_some()) {
             let point = &Point { x: point.x + look.shift, ..point.clone() };
-            if let Some(width) = look.column {
+            if let (Some(width), Some(percentiles)) = (look.column, point.percentiles) {
+                draw_box(picture, point, percentiles, width, look.stroke.colour, frame);
+            } else if let Some(width) = look.column.filter(|_| point.y.is_finite()) {
                 let corner =
                     |x: f64, y: f64| (frame.pixel_x(x), frame.pixel_y(y).clamp(frame.top, frame.bottom));
                 look.draw_column(
@@ -84,14 +97,59 @@ pub fn draw_lines(picture: &mut Picture, chart: &Chart, legend: &Legend<'_>, pan
             draw_intervals(picture, point, &look, frame);
             look.draw_mark(picture, at);
             let has_fewer = |n: &usize| Some(*n) < most_runs && line.points.len() <= MOST_ANNOTATED_POINTS;
-            let runs = point.n.filter(has_fewer).map(counted_seeds);
-            let label: Vec<String> = point.label.iter().cloned().chain(runs).collect();
+            let runs = point.n.filter(has_fewer).map(|n| chart.counted(n));
+            let label: Vec<String> =
+                point.label.iter().map(|level| chart.label(level).to_owned()).chain(runs).collect();
             labels.extend((!label.is_empty()).then(|| (at, label.join(", "), look.stroke.colour)));
         }
     }
     if !labels.is_empty() {
         let ink: Vec<Pixel> = picture.shapes[first_shape..].iter().flat_map(ink_of).collect();
         draw_labels(picture, &labels, &ink, frame);
+    }
+}
+
+/// Marks what no axis can show at the panel's edge. Each line has its own `row` there.
+fn mark_infinite_points(picture: &mut Picture, line: &Line, look: &Look, row: usize, frame: &Frame) {
+    let offset = row as f64 * INFINITE.size / 2.0;
+    for point in &line.points {
+        let highest = point.top();
+        let x = if point.x == f64::INFINITY { frame.right } else { frame.pixel_x(point.x + look.shift) };
+        let y = if highest == f64::INFINITY { frame.top + offset } else { frame.pixel_y(point.y) };
+        if [point.x, highest].contains(&f64::INFINITY) && frame.contains((x, y)) {
+            let style = TextStyle { colour: look.stroke.colour, ..INFINITE };
+            picture.add_text(&["∞".to_owned()], (x, y - 0.8 * INFINITE.height(1)), style);
+        }
+    }
+}
+
+fn draw_box(
+    picture: &mut Picture,
+    point: &Point,
+    percentiles: [f64; 4],
+    width: f64,
+    colour: Colour,
+    frame: &Frame,
+) {
+    let x = frame.pixel_x(point.x);
+    let half = ((frame.pixel_x(point.x + width) - x) * BOX_HALF_WIDTH.0).min(BOX_HALF_WIDTH.1);
+    let [lowest, lower, upper, highest] =
+        percentiles.map(|y| frame.pixel_y(y).clamp(frame.top, frame.bottom));
+    let stroke = Stroke::solid(colour, 1.25);
+    picture.add_path(vec![(x, lowest), (x, highest)], stroke);
+    let corners = vec![(x - half, lower), (x - half, upper), (x + half, upper), (x + half, lower)];
+    picture.shapes.push(Shape::Polygon(corners.clone(), Paint::Fill(tint(colour, BOX_TINT))));
+    picture.shapes.push(Shape::Polygon(corners, Paint::Outline(stroke)));
+    // A whisker that the axis cuts off has no cap.
+    for (y, half, width) in
+        [(percentiles[0], half / 2.0, 1.25), (percentiles[3], half / 2.0, 1.25), (point.y, half, 2.5)]
+    {
+        if frame.y.shows(y) {
+            picture.add_path(
+                vec![(x - half, frame.pixel_y(y)), (x + half, frame.pixel_y(y))],
+                Stroke::solid(colour, width),
+            );
+        }
     }
 }
 

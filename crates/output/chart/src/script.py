@@ -1,11 +1,13 @@
 """Draws the tidy CSV file of the same name with matplotlib: python3 SCRIPT [PICTURE.pdf]"""
 
 import csv
+import math
 import sys
 from pathlib import Path
 from typing import Any
 
 import matplotlib.pyplot as plt
+from matplotlib import colors
 
 # The plot
 TITLE, NOTE = "", ""
@@ -13,6 +15,9 @@ X: dict[str, Any] = {}  # the column, and the properties of the axis
 Y: dict[str, Any] = {}
 MARGIN, X_MARGIN, LABEL = "margin", "x_margin", ""  # columns
 LOWEST, HIGHEST = "lowest", "highest"  # the columns of a band
+PERCENTILES: list[str] = []  # the columns of a box
+SHADES: list[str] = []  # of a heat map
+LABELS: dict[str, str] = {}  # of the points
 STOPS_AT_ZERO = False  # for the intervals
 CATEGORIES: dict[str, str] = {}
 INCHES, GRID = (6.0, 4.0), (1, 1)
@@ -36,6 +41,47 @@ def error_bars(rows: list[dict[str, str]], y: list[float]) -> list[list[float]]:
     return [[min(pair) for pair in zip(above, y)] if STOPS_AT_ZERO else above, above]
 
 
+def draw_boxes(axes: Any, rows: list[dict[str, str]], x: list[float], style: dict[str, Any]) -> Any:
+    columns = dict(zip(["whislo", "q1", "q3", "whishi", "med"], [*PERCENTILES, Y["column"]]))
+    top = max((value for name in columns.values() for value in column(table, name) if value < math.inf), default=1)
+    boxes = [{part: min(float(row[name]), 1.04 * top) for part, name in columns.items()} for row in rows]
+    line = {"color": style["color"], "linewidth": 0.8}
+    fill: dict[str, Any] = {
+        "facecolor": colors.to_rgba(style["color"], 0.3),
+        "edgecolor": style["color"],
+        "linewidth": 0.8,
+    }
+    look = {"boxprops": fill, "whiskerprops": line, "capprops": line, "medianprops": line | {"linewidth": 1.5}}
+    if math.inf in column(table, PERCENTILES[-1]):
+        axes.set_ylim(top=1.04 * top)
+    if boxes:
+        options = {"widths": 0.84 * style["width"], "patch_artist": True, "showfliers": False, "manage_ticks": False}
+        axes.bxp(boxes, x, **options, **look)
+    return plt.Rectangle((0, 0), 1, 1, **fill)
+
+
+def draw_heat_map(axes: Any, lines: list[tuple[dict[str, str], dict[str, Any]]]) -> Any:
+    lines = [(cells, style) for cells, style in lines if list(cells.values())[-1] == "measured"]
+    is_log = Y["scale"] == "log"
+    shown = [value for value in column(table, Y["column"]) if math.isfinite(value) and (value > 0 or not is_log)]
+    low, high = Y["range"] or (min(shown, default=1), None)
+    scale = (colors.LogNorm if is_log else colors.Normalize)(low, max(shown, default=1) if high is None else high)
+    values: list[list[Any]] = [[math.nan] * len(CATEGORIES) for _ in lines]
+    for number, (cells, _) in enumerate(lines):
+        for row in (row for row in table if cells.items() <= row.items()):
+            at, value = list(CATEGORIES).index(row[X["column"]]), float(row[Y["column"]])
+            values[number][at] = scale.vmax if value == math.inf else value
+            if value == math.inf:
+                axes.add_patch(plt.Rectangle((at - 0.5, number - 0.5), 1, 1, facecolor="#963C00"))
+            colour = "white" if scale(values[number][at]) > 0.55 else "#323232"
+            axes.text(at, number, f"{value:.3g}".replace("inf", "∞"), ha="center", va="center", color=colour)
+    axes.set(xlabel=X["label"], ylabel=LEGEND_TITLE)
+    axes.set_xticks(range(len(CATEGORIES)), CATEGORIES.values(), rotation=X["rotation"])
+    axes.set_yticks(range(len(lines)), [style["label"] for _, style in lines])
+    shades = colors.LinearSegmentedColormap.from_list("shades", SHADES)
+    return axes.imshow(values, shades, scale, aspect="auto", origin="lower")
+
+
 def draw(axes: Any, rows: list[dict[str, str]], style: dict[str, Any]) -> Any:
     for gap in reversed(style.pop("gaps", [])):  # an empty row interrupts the line
         rows.insert(gap, {})
@@ -49,6 +95,13 @@ def draw(axes: Any, rows: list[dict[str, str]], style: dict[str, Any]) -> Any:
         x = [shift + float(list(CATEGORIES).index(row[X["column"]]) if row else "nan") for row in rows]
     else:
         x = column(rows, X["column"])
+    for at, highest in zip(x, column(rows, PERCENTILES[-1]) if PERCENTILES else y):
+        if highest == math.inf:
+            axes.annotate("∞", (at, 1), xycoords=("data", "axes fraction"), ha="center", color=style["color"], size=10)
+            axes.update_datalim([(at, 0)], updatey=False)
+    if PERCENTILES and "width" in style:
+        return draw_boxes(axes, rows, x, style)
+    x, y = ([value if math.isfinite(value) else math.nan for value in axis] for axis in (x, y))
     if "width" in style:
         return axes.bar(x, y, yerr=error_bars(rows, y), error_kw={"elinewidth": 0.6}, **style)
     if "edgecolor" in style:
@@ -65,8 +118,8 @@ def draw(axes: Any, rows: list[dict[str, str]], style: dict[str, Any]) -> Any:
     offset, side = ((-3, 3), "right") if len(axes.lines) % 2 else ((3, -8), "left")
     text = {"textcoords": "offset points", "ha": side, "color": style["color"], "size": 6.3, "parse_math": False}
     for row, point in zip(rows, zip(x, y)):
-        if row.get(LABEL):
-            axes.annotate(row[LABEL], point, offset, **text)
+        if row.get(LABEL) and not math.isnan(sum(point)):
+            axes.annotate(LABELS.get(row[LABEL], row[LABEL]), point, offset, **text)
     margins = {"yerr": error_bars(rows, y), "xerr": column(rows, X_MARGIN)}
     return axes.errorbar(x, y, elinewidth=0.6, **margins, **style)[0]
 
@@ -85,8 +138,11 @@ def mark(axes: Any, faults: dict[str, Any]) -> None:
 
 plt.rcParams.update({"font.size": 7.5, "pdf.fonttype": 42, "axes.formatter.useoffset": False})
 figure = plt.figure(figsize=INCHES, layout="constrained")
-handles = {}
+handles, image = {}, None
 for number, (heading, lines) in enumerate(PANELS, start=1):
+    if SHADES:
+        image = draw_heat_map(figure.add_subplot(*GRID, number, title=heading), lines)
+        continue
     first = figure.axes[0] if figure.axes else None
     axes = figure.add_subplot(*GRID, number, title=heading, sharex=first, sharey=first)
     for cells, style in lines:
@@ -105,15 +161,18 @@ for number, (heading, lines) in enumerate(PANELS, start=1):
         axes.set_yticks([], minor=True)
     axes.grid(color="#E4E4E4")
     axes.set_axisbelow(True)
-figure.axes[0].set(xlim=X["range"], ylim=Y["range"])  # of all panels
-handles.pop("", None)
 figure.suptitle(TITLE, wrap=True)
-figure.legend(
-    handles.values(),
-    handles.keys(),
-    title="; ".join(filter(None, [LEGEND_TITLE, NOTE])),
-    loc="outside lower center",
-    ncols=int(INCHES[0] / 1.5),
-    frameon=False,
-)
+if image:
+    figure.colorbar(image, ax=figure.axes, label="; ".join(filter(None, [Y["label"], NOTE])))
+else:
+    figure.axes[0].set(xlim=X["range"], ylim=Y["range"])  # of all panels
+    handles.pop("", None)
+    figure.legend(
+        handles.values(),
+        handles.keys(),
+        title="; ".join(filter(None, [LEGEND_TITLE, NOTE])),
+        loc="outside lower center",
+        ncols=int(INCHES[0] / 1.5),
+        frameon=False,
+    )
 figure.savefig(sys.argv[1] if sys.argv[1:] else script.with_suffix(".matplotlib.pdf"), bbox_inches="tight")

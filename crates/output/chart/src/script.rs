@@ -1,8 +1,11 @@
 //! Writes a Python script that draws a chart from its CSV with matplotlib: `script.py` with the chart's settings.
 
+use std::collections::BTreeSet;
+
 use crate::axis::Scale;
 use crate::events::{Events, NAME};
 use crate::font::text_width;
+use crate::heat_map::SHADES;
 use crate::layout::MOST_Y_TICKS;
 use crate::legend::{Legend, Look};
 use crate::number::tick_labels;
@@ -31,6 +34,13 @@ impl Chart {
     fn settings(&self) -> String {
         let (picture, legend, columns) = (self.draw(), Legend::of(self), self.columns());
         let ((x, y), (grid_columns, grid_rows)) = (self.scales(), self.grid());
+        let is_heat_map = self.style == Style::HeatMap;
+        let y = if is_heat_map { self.colour_scale() } else { y };
+        let shades = SHADES.iter().filter(|_| is_heat_map).map(|colour| literal(&hex(*colour)));
+        let levels: BTreeSet<&String> = self.points().filter_map(|point| point.label.as_ref()).collect();
+        let levels = levels
+            .into_iter()
+            .map(|level| format!("{}: {}", cell(level), literal(&one_line(self.label(level)))));
         let [width, height] = [picture.width, picture.height].map(|pixels| pixels * POINTS / POINTS_PER_INCH);
         // A quarter of the picture is for the labels of the y axis.
         let frame_width = 0.75 * picture.width / grid_columns as f64;
@@ -70,6 +80,18 @@ impl Chart {
                 "LOWEST, HIGHEST = {}  # the columns of a band",
                 joined(columns.spread.iter().map(|name| literal(name)))
             ),
+            format!(
+                "PERCENTILES = [{}]  # the columns of a box",
+                joined(
+                    columns
+                        .percentiles
+                        .iter()
+                        .filter(|_| self.style == Style::Boxes)
+                        .map(|name| literal(name))
+                )
+            ),
+            format!("SHADES = [{}]  # of a heat map", joined(shades)),
+            format!("LABELS = {{{}}}  # of the points", joined(levels)),
             format!("STOPS_AT_ZERO = {}  # for the intervals", if stops_at_zero { "True" } else { "False" }),
             format!("CATEGORIES = {{{}}}", joined(categories)),
             format!("INCHES, GRID = ({width:.2}, {height:.2}), ({grid_rows}, {grid_columns})"),

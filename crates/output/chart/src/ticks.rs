@@ -6,7 +6,7 @@ use crate::frame::Frame;
 use crate::number::tick_labels;
 use crate::picture::{Anchor, LINE_SPACING, Picture, TextStyle};
 use crate::text::one_line;
-use crate::{Chart, Source, Style};
+use crate::{Chart, Source};
 
 /// Font size of the labels of both axes, in pixels.
 pub const TICK_SIZE: f64 = 12.0;
@@ -45,7 +45,7 @@ impl Ticks {
             return Ticks::of_names(&chart.category_labels(), width);
         }
         let measured = chart.lines().filter(|line| line.source == Source::Measured);
-        let has_levels = chart.style == Style::Points && chart.along.is_empty();
+        let has_levels = chart.style.has_marks() && chart.along.is_empty();
         let points = measured.filter(|_| has_levels).flat_map(|line| &line.points);
         let mut levels: Vec<f64> = points.map(|point| point.x).filter(|x| scale.shows(*x)).collect();
         levels.sort_by(f64::total_cmp);

@@ -281,4 +281,5 @@ def main() -> None:
     assert len(+SEEN) == 6, "this seed lacks a difficulty"
 
 
-main()
+if __name__ == "__main__":
+    main()

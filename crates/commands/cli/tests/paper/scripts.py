@@ -14,7 +14,17 @@ for script in scripts:
     assert script.with_suffix(".matplotlib.pdf").stat().st_size > 0
     table = pd.read_csv(script.with_suffix(".tidy.csv"))
     table = table if "panel" in table else table.assign(panel="")[["panel", *table.columns]]
-    for axes, (_, rows) in zip(figure.axes, table.groupby("panel", sort=False), strict=True):
+    panels = [axes for axes in figure.axes if axes.get_label() != "<colorbar>"]
+    for axes, (_, rows) in zip(panels, table.groupby("panel", sort=False), strict=True):
+        if names["SHADES"]:
+            np.testing.assert_allclose(axes.images[0].get_array().ravel(), rows.iloc[:, 3], err_msg=str(script))
+            continue
+        if names["PERCENTILES"]:
+            # Each box has two whiskers, two caps and a median, in this order.
+            drawn = np.reshape([line.get_ydata() for line in axes.lines], (-1, 10))[:, [1, 0, 8, 2, 3]]
+            expected = rows[["p5", "p25", rows.columns[3], "p75", "p95"]]
+            np.testing.assert_allclose(drawn, expected, err_msg=str(script))
+            continue
         # Steps begin with a point of their own, at 0.
         drawn = [line.get_xydata()[int(line.get_drawstyle() != "default") :] for line in axes.lines]
         drawn += [[(bar.get_center()[0], bar.get_height())] for bar in axes.patches]
@@ -28,4 +38,4 @@ for script in scripts:
         margins = rows.filter(["margin", "x_margin"]).to_numpy().ravel()
         halves = [np.abs(end - begin).sum() / 2 for begin, end in segments]
         np.testing.assert_allclose(sorted(halves), sorted(margins[~np.isnan(margins)]), atol=1e-9, err_msg=str(script))
-    print(script.name, *(text.get_text() for text in figure.legends[0].texts), sep="; ")
+    print(script.name, *(text.get_text() for legend in figure.legends for text in legend.texts), sep="; ")

@@ -6,6 +6,7 @@ use crate::decimal::product;
 use crate::file::Experiment;
 use crate::level::Level;
 use crate::plot::{Axis, Plot, PlotKind};
+use crate::propagation::Reach;
 use crate::statistic::Statistic;
 use crate::table_spec::Label;
 
@@ -164,10 +165,14 @@ fn label_of(axis: &Axis) -> Label {
     }
 }
 
-/// The measure whose unit a metric has. A count has none.
+/// The measure whose unit a metric has. A count or a share has none.
 fn measure_of(metric: &str) -> Option<&str> {
-    match Statistic::split(metric) {
-        Some((measure, statistic)) => (!statistic.counts()).then_some(measure),
-        None => Some(metric),
+    let measure = match Statistic::split(metric) {
+        Some((measure, statistic)) => statistic.has_unit().then_some(measure)?,
+        None => metric,
+    };
+    match Reach::split(measure) {
+        Some((recorded, Reach::Time(_))) => Some(recorded),
+        _ => Some(measure),
     }
 }

@@ -1,11 +1,14 @@
 //! Finds the names in plots and tables that no run measures. Only finished runs can show them.
 
+use std::collections::BTreeSet;
+
 use splay_model::similarity::most_similar;
 
 use super::Report;
 use super::sites::SiteRequest;
-use crate::metrics::{self, Series};
+use crate::metrics::{self, CPU_SECONDS, Series, UTILIZATION, is_processor_metric};
 use crate::plot::{Plot, PlotKind};
+use crate::propagation::Reach;
 use crate::statistic::Statistic;
 use crate::{counted, traffic};
 
@@ -111,8 +114,19 @@ impl Report<'_> {
         {
             return Err(format!("`{name}` {NEEDS_TRAFFIC}"));
         }
+        let bare = name.trim_start_matches(metrics::ENGINE);
+        if is_processor_metric(bare) && (!bare.contains('/') || metrics::group_of(bare, &names).is_some()) {
+            return Err(format!(
+                "{who} `{name}`, which needs live nodes, release 0.7.0 and at most 100,000 instances"
+            ));
+        }
         let measure = Statistic::split(name).map_or(name, |(measure, _)| measure);
         let is_empty = metrics::measures_in(&names).contains(measure) && !names.contains(measure);
+        if is_empty && Reach::split(measure).is_some() {
+            return Err(format!(
+                "{who} `{measure}`: no message was published after `warm_up` with `reach_within` to spare"
+            ));
+        }
         if is_empty && !self.experiment.warm_up.is_zero() {
             return Err(format!("{who} `{measure}` after the warm-up"));
         }
@@ -121,7 +135,9 @@ impl Report<'_> {
             (name.starts_with(metrics::ENGINE) || metrics::without_prefix(known).is_none())
                 && (name.contains('/') || !traffic::split_group(known).0.is_some_and(is_of_group))
         };
-        Err(unknown(who, name, &names.iter().copied().filter(is_listed).collect::<Vec<_>>()))
+        let mut known: BTreeSet<&str> = names.iter().copied().filter(is_listed).collect();
+        known.extend([CPU_SECONDS, UTILIZATION]);
+        Err(unknown(who, name, &Vec::from_iter(known)))
     }
 }
 

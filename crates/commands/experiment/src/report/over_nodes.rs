@@ -71,14 +71,7 @@ impl View<'_> {
             };
             self.report.remark(&format!("{}:{line}: {first}{others}", path.display()));
         }
-        // Reaching nobody is a result, so the line needs a point that the CSV and the references can show.
-        let is_tail = self.plot.is_tail;
-        let is_unreached = values.is_empty() && total > 0;
-        let points = if is_unreached {
-            vec![Point::new(0.0, if is_tail { 1.0 } else { 0.0 })]
-        } else {
-            points::distribution(values, total, is_tail)
-        };
+        let points = points::distribution(values, total, self.plot.is_tail);
         Ok(points.into_iter().map(|point| Point { n: Some(runs), ..point }).collect())
     }
 

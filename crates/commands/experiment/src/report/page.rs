@@ -38,10 +38,15 @@ impl Report<'_> {
         // Writing into memory does not fail.
         let _ = writeln!(
             page,
-            "<p>{} of {} runs, {} failed. Means over the seeds with their 95 % confidence intervals.</p>",
+            "<p>{} of {} runs, {} failed. Means over the {} with their 95 % confidence intervals.</p>",
             self.records.len(),
             self.planned.len(),
-            failed.len()
+            failed.len(),
+            self.experiment
+                .design
+                .repetitions
+                .as_ref()
+                .map_or("seeds".to_owned(), |factor| format!("levels of {}", escape(factor)))
         );
         if !self.warnings.is_empty() {
             let items: String =

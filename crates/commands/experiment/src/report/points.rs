@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use splay_chart::Point;
+use splay_chart::{BOX_PERCENTILES, Point};
 
 use crate::decimal::{floor, product};
 use crate::interval::{Estimate, mean};
@@ -38,6 +38,19 @@ pub fn with_spread(runs: impl Iterator<Item = Values>, x: impl Fn(i64) -> f64) -
         Some(Point { margin: None, spread, ..mean })
     };
     grouped(runs.flatten()).into_iter().filter_map(point).collect()
+}
+
+/// The point of a box: the median of the values, with the percentiles of its edges and whiskers.
+pub fn box_point(x: f64, mut values: Vec<f64>, runs: usize) -> Option<Point> {
+    let median = Statistic::Median.of(&mut values, 0.0)?;
+    let percentiles = BOX_PERCENTILES.map(|percent| values[(values.len() * percent).div_ceil(100) - 1]);
+    Some(Point { n: Some(runs), percentiles: Some(percentiles), ..Point::new(x, median) })
+}
+
+/// For each number, the mean of the runs that have a value.
+pub fn averaged(runs: Vec<Values>) -> Values {
+    let groups = grouped(runs.into_iter().flatten());
+    groups.into_iter().filter_map(|(number, values)| Some((number, mean(&values)?))).collect()
 }
 
 /// The points of the levels that have one. A level without one is a gap.
@@ -191,8 +204,14 @@ impl Intervals {
     }
 }
 
-/// The number of values up to each of them, as a fraction of `total`. For a tail, it's the rest of `total` instead.
+/// The number of values up to each of them, as a fraction of `total`. For a tail, it's the rest of `total` instead. An
+/// infinite value has no point, so the curve stops short by its share.
 pub fn distribution(mut values: Vec<f64>, total: usize, is_tail: bool) -> Vec<Point> {
+    values.retain(|value| value.is_finite());
+    if values.is_empty() && total > 0 {
+        // Reaching nobody is a result, so the line needs a point that the CSV and the references can show.
+        return vec![Point::new(0.0, if is_tail { 1.0 } else { 0.0 })];
+    }
     values.sort_by(f64::total_cmp);
     let ranked = values.iter().enumerate();
     let last_of_each = ranked.filter(|(rank, value)| values.get(rank + 1) != Some(value));
@@ -209,7 +228,9 @@ pub fn bar_of(value: f64, bin: f64) -> f64 {
 pub fn histogram(mut values: Vec<f64>, bin: f64) -> Vec<Point> {
     values.sort_by(f64::total_cmp);
     let bars = values.chunk_by(|one, next| floor(one / bin + 0.5) == floor(next / bin + 0.5));
-    bars.map(|bar| Point::new(bar_of(bar[0], bin), bar.len() as f64 / values.len() as f64)).collect()
+    bars.filter(|bar| bar[0].is_finite())
+        .map(|bar| Point::new(bar_of(bar[0], bin), bar.len() as f64 / values.len() as f64))
+        .collect()
 }
 
 #[cfg(test)]

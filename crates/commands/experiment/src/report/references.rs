@@ -20,7 +20,7 @@
 
 use std::collections::BTreeSet;
 
-use splay_chart::{Chart, Line, Point, Source, Style, number};
+use splay_chart::{Chart, Line, Point, Source, number};
 use splay_common::failure::Failure;
 use splay_import::reference::ReferenceRow;
 
@@ -50,7 +50,7 @@ pub fn add(view: &View<'_>, chart: &mut Chart) -> Result<Comparison, Failure> {
         .iter()
         .any(|one| matches!(one.source, ReferenceSource::File(_)) && !one.is_unverified());
     // Without a verdict, a table of a curve's points tells nothing.
-    let compares_formulas = !has_file && (plot.tolerance.is_some() || chart.style == Style::Points);
+    let compares_formulas = !has_file && (plot.tolerance.is_some() || chart.style.has_marks());
 
     let comparison = Comparison::new(plot.tolerance, &plot.differs);
     let mut references = References { view, chart, comparison, current: 0 };
@@ -292,7 +292,7 @@ impl References<'_> {
         let mut xs: Vec<f64> = points.map(|point| point.x).filter(|x| !is_log || *x > 0.0).collect();
         xs.sort_by(f64::total_cmp);
         let (Some(&first), Some(&last)) = (xs.first(), xs.last()) else { return Ok(()) };
-        if self.chart.style != Style::Points {
+        if !self.chart.style.has_marks() {
             xs.clear();
         }
         if !self.view.x_axis.has_names() {
@@ -337,7 +337,7 @@ impl References<'_> {
                 "`{formula}`: not compared at {count} of the points: it has no value at {first}"
             ));
         }
-        if self.chart.style != Style::Points {
+        if !self.chart.style.has_marks() {
             let distance =
                 |row: &Compared| row.measured.as_ref().map_or(0.0, |point| (point.y - row.reference).abs());
             let rows = &mut self.comparison.rows;

@@ -15,7 +15,8 @@ use crate::decimal::product;
 use crate::departures::{failed_share, has_hung_requests};
 use crate::evaluation::evaluate_again;
 use crate::metrics::{self, LIVE, Series};
-use crate::plot::{Axis, Plot, PlotKind, Size};
+use crate::plot::{Axis, Plot, PlotKind, PlotStyle, Size};
+use crate::propagation::Reach;
 use crate::row::RunRecord;
 use crate::traffic;
 
@@ -117,6 +118,8 @@ impl View<'_> {
             title.push("omits unfinished requests".to_owned());
         }
         title.retain(|part| !part.is_empty());
+        let pools_samples = plot.style == Some(PlotStyle::Box)
+            || matches!(plot.kind, PlotKind::Distribution { .. } | PlotKind::Histogram { .. });
         let has_faults = panels.iter().any(|panel| !panel.events.is_empty());
         Ok(Chart {
             title: title.join("; "),
@@ -132,8 +135,12 @@ impl View<'_> {
             panel_factor: plot.panels.clone().unwrap_or_default(),
             panels,
             lines_per_colour: 1,
+            repetitions: self.pooled.filter(|_| !pools_samples).unwrap_or_default().to_owned(),
             style: match plot.kind {
-                _ if self.x_axis.has_names() => Style::Columns,
+                _ if plot.style == Some(PlotStyle::Points) => Style::Marks,
+                _ if plot.style == Some(PlotStyle::Box) => Style::Boxes,
+                _ if plot.style == Some(PlotStyle::HeatMap) => Style::HeatMap,
+                _ if self.x_axis.has_names() && plot.style.is_none() => Style::Columns,
                 PlotKind::Metric { .. } | PlotKind::Versus { .. } | PlotKind::Key { .. } => Style::Points,
                 // A slope between two points would show a fault's effect before the fault.
                 PlotKind::Time { every, .. } if has_faults => Style::Intervals {
@@ -161,7 +168,9 @@ impl View<'_> {
         let x_label = if let PlotKind::Versus { .. } = self.plot.kind { label_of(x) } else { x.to_owned() };
         let y_label = match (&self.plot.kind, self.series) {
             (PlotKind::Distribution { .. } | PlotKind::Histogram { .. }, _) => {
-                let fraction = self.plot.audience.as_ref().map_or("fraction of samples", Audience::label);
+                let of_samples =
+                    if Reach::split(x).is_some() { "fraction of messages" } else { "fraction of samples" };
+                let fraction = self.plot.audience.as_ref().map_or(of_samples, Audience::label);
                 if self.plot.is_tail { format!("{fraction} above x") } else { fraction.to_owned() }
             }
             (PlotKind::Time { .. }, Some(Series::Counter(name) | Series::Traffic(name))) if name != LIVE => {
@@ -174,7 +183,9 @@ impl View<'_> {
         let x =
             chart_axis(x, &x_label, &self.plot.x, self.x_axis.symbol().or(x_unit), self.x_axis.has_names());
         let mut y = chart_axis(y, &y_label, &self.plot.y, y_unit, false);
-        if self.plot.audience.is_some() {
+        if self.plot.audience.is_some()
+            || matches!(self.plot.kind, PlotKind::Distribution { .. }) && Reach::split(&x.name).is_some()
+        {
             y.range.get_or_insert((0.0, TOP_OVER_NODES * self.plot.y.times));
         }
         [x, y]

@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use super::Report;
 use crate::design::Combination;
-use crate::evaluation::{compute_percentiles, percentiles};
+use crate::evaluation::compute_statistics;
 use crate::file::Experiment;
 use crate::level::Levels;
 use crate::metrics::{self, ENGINE, LIVE, Metrics, Series};
 use crate::parts::{self, INSTANCE_COUNTS, Instance};
 use crate::plan::PlannedRun;
 use crate::plot::{Plot, PlotKind};
+use crate::propagation::{Propagation, Reach};
 use crate::row::RunRecord;
 use crate::statistic::Statistic;
 use crate::table_spec::TableSpec;
@@ -172,16 +173,23 @@ impl Report<'_> {
         let mut of_engine = engine_metrics(&parts::instances(&folder), &run.figures);
         let sites: BTreeSet<String> =
             measures.keys().chain(of_engine.keys()).filter(|site| is_wanted(site)).cloned().collect();
-        let wanted = percentiles(request.names.iter().copied());
+        let derived: Vec<&str> = request.names.iter().filter_map(|name| Reach::measure_in(name)).collect();
+        let propagation =
+            (!derived.is_empty()).then(|| Propagation::read(&folder, run, self.experiment.reach_within));
         let duration = run.figures.get_key_value(&format!("{ENGINE}duration"));
         let template = RunRecord { figures: Metrics::new(), ..run.clone() };
         let mut records = Vec::new();
         for site in sites {
-            let measures = measures.remove(&site).unwrap_or_default();
+            let mut measures = measures.remove(&site).unwrap_or_default();
+            for &name in &derived {
+                let samples =
+                    propagation.as_ref().and_then(|run| run.evaluated(name, Some(&site), request.warm_up));
+                measures.extend(samples.map(|samples| (name.to_owned(), samples)));
+            }
             let mut of_engine = of_engine.remove(&site).unwrap_or_default();
             of_engine.extend(duration.map(|(name, seconds)| (name.clone(), *seconds)));
             let mut figures = metrics::with_statistics(&of_engine, &measures, request.warm_up);
-            compute_percentiles(&mut figures, &measures, &wanted);
+            compute_statistics(&mut figures, &measures, &request.names);
             for name in names.iter().filter(|name| !measures.contains_key(**name)) {
                 metrics::add_statistics(&mut figures, name, &mut [], request.warm_up);
             }

@@ -69,9 +69,12 @@ fn cells<'a>(records: impl Iterator<Item = &'a RunRecord>, factors: &[&str]) -> 
     cells
 }
 
-fn mean(cells: &Cells<'_>, levels: &[&str], metric: &str) -> Option<Estimate> {
-    let succeeded = cells.get(levels)?.iter().filter(|record| record.succeeded());
-    Estimate::of(&succeeded.filter_map(|record| record.figures.get(metric).copied()).collect::<Vec<_>>())
+fn mean(cells: &Cells<'_>, levels: &[&str], metric: &str, pooled: Option<&str>) -> Option<Estimate> {
+    Estimate::of_metric(
+        pooled,
+        cells.get(levels)?.iter().copied().filter(|record| record.succeeded()),
+        metric,
+    )
 }
 
 impl Report<'_> {
@@ -110,7 +113,7 @@ impl Report<'_> {
                 metrics.push(Heading { text: heading.text + &note, ..heading });
                 columns.push(name);
                 for (row, levels) in rows.iter_mut().zip(&combinations) {
-                    row.means.push(mean(runs, levels, name));
+                    row.means.push(mean(runs, levels, name, experiment.design.repetitions.as_deref()));
                 }
             }
         }
@@ -136,7 +139,8 @@ impl Report<'_> {
         let names = self.metric_names();
         for (at, (heading, name)) in means.metrics.iter_mut().zip(columns).enumerate() {
             let cells = means.rows.iter().flat_map(|row| row.means.iter().skip(at).step_by(columns.len()));
-            let sizes = cells.flatten().map(|cell| cell.mean.abs()).filter(|size| *size > 0.0);
+            let sizes =
+                cells.flatten().map(|cell| cell.mean.abs()).filter(|size| *size > 0.0 && size.is_finite());
             let (Some(smallest), Some(largest)) = (sizes.clone().reduce(f64::min), sizes.reduce(f64::max))
             else {
                 continue;
@@ -188,10 +192,11 @@ impl Report<'_> {
         let planned: Vec<&Combination> =
             self.planned.iter().map(|run| &run.levels).filter(|levels| is_selected(levels)).collect();
         let groups = self.in_order_of_axes(&planned, &across);
+        let pooled = self.experiment.design.pooled(&[&down[..], &across].concat(), &spec.only);
         let row = |levels: Vec<&str>| {
             let of_group = |group: &Vec<&str>| {
                 let cell = [&levels[..], group].concat();
-                spec.columns.iter().map(|metric| mean(&runs, &cell, metric)).collect::<Vec<_>>()
+                spec.columns.iter().map(|metric| mean(&runs, &cell, metric, pooled)).collect::<Vec<_>>()
             };
             let means: Vec<Option<Estimate>> = groups.iter().flat_map(of_group).collect();
             let most_runs = means.iter().flatten().map(|mean| mean.n).max().unwrap_or(0);

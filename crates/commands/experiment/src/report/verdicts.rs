@@ -80,8 +80,8 @@ impl Report<'_> {
 
     /// The table and the sentences of a plot.
     pub(super) fn comparison_html(&self, plot: &Plot, comparison: &Comparison) -> String {
-        let table = (!comparison.rows.is_empty())
-            .then(|| table(plot, comparison, self.experiment.seeds.len()).html());
+        let table =
+            (!comparison.rows.is_empty()).then(|| table(plot, comparison, self.repetitions(plot)).html());
         table.unwrap_or_default() + &paragraphs(self.sentences(comparison))
     }
 

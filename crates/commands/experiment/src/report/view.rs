@@ -7,14 +7,15 @@ use splay_chart::Point;
 use splay_common::failure::Failure;
 
 use super::Report;
-use super::points::{self, Intervals, mean_point, over_runs};
+use super::points::{self, Intervals, Values, mean_point, over_runs};
 use super::x_axis::XAxis;
 use crate::decimal::product;
 use crate::design::Combination;
-use crate::interval::Estimate;
+use crate::interval::{Estimate, independent};
 use crate::level::{Level, Levels};
 use crate::metrics::{self, ENGINE, LIVE, Sample, Series};
-use crate::plot::{Plot, PlotKind};
+use crate::plot::{Plot, PlotKind, PlotStyle};
+use crate::propagation::{Propagation, Reach};
 use crate::row::RunRecord;
 use crate::statistic::Statistic;
 use crate::{drops, traffic};
@@ -34,6 +35,8 @@ pub struct View<'a> {
     /// The meaning of `y` over time and over keys. `None`: no run has it.
     pub series: Option<Series<'a>>,
     pub x_axis: XAxis,
+    /// The factor whose levels are the repetitions behind each mean. `None`: the seeds are.
+    pub pooled: Option<&'a str>,
 }
 
 /// The level of a factor; empty for a plot without that factor.
@@ -58,6 +61,7 @@ impl<'a> View<'a> {
             records: records.iter().filter(|run| run.succeeded() && is_selected(&run.levels)).collect(),
             series: Series::named(plot.columns()[1], &metrics::measures_in(&report.metric_names())),
             x_axis: XAxis::of_values(&plot.x),
+            pooled: report.experiment.design.pooled(&plot.factors(), &plot.only),
         };
         match &plot.kind {
             PlotKind::Metric { x, .. } => view.x_axis = view.axis_of_factor(x),
@@ -70,7 +74,11 @@ impl<'a> View<'a> {
 
     fn axis_of_factor(&self, factor: &str) -> XAxis {
         let is_planned = |level: &Level| self.planned.iter().any(|levels| levels[factor] == level.text());
-        XAxis::of_levels(self.report.experiment.levels(factor), is_planned, &self.plot.x)
+        let levels = self.report.experiment.levels(factor);
+        match self.plot.style {
+            Some(PlotStyle::Box | PlotStyle::HeatMap) => XAxis::of_categories(levels, is_planned),
+            _ => XAxis::of_levels(levels, is_planned, &self.plot.x),
+        }
     }
 
     /// The keys of the samples of all runs.
@@ -117,6 +125,12 @@ impl<'a> View<'a> {
 
     pub fn samples_after(&self, record: &RunRecord, measure: &str, warm_up: Duration) -> Vec<Sample> {
         let folder = self.report.store.run(&record.id);
+        if Reach::split(measure).is_some() {
+            let propagation = Propagation::read(&folder, record, self.report.experiment.reach_within);
+            if let Some(samples) = propagation.evaluated(measure, record.site.as_deref(), warm_up) {
+                return samples;
+            }
+        }
         let mut measures = match &record.site {
             None => metrics::measures(&folder, &record.figures, warm_up),
             Some(site) => metrics::measures_by_site(&folder, &record.figures, warm_up, |name| name == site)
@@ -130,19 +144,20 @@ impl<'a> View<'a> {
     pub fn points(&self, records: &[&RunRecord]) -> Result<Vec<Point>, Failure> {
         let Plot { kind, x: x_axis, y: y_axis, .. } = self.plot;
         let mut points = match kind {
+            PlotKind::Metric { x, y } if self.plot.style == Some(PlotStyle::Box) => self.boxes(records, x, y),
             PlotKind::Metric { x, y } => self.over_factor(records, x, y),
             PlotKind::Versus { x, y, along } => self.along_factor(records, [x, y], along),
             PlotKind::Time { every, .. } => self.over_time(records, Intervals::new(*every, self.warm_up))?,
             PlotKind::Key { .. } => self.over_keys(records),
             PlotKind::Distribution { measure } => match &self.plot.audience {
                 Some(audience) => self.over_nodes(records, measure, audience)?,
-                None => self.pooled(records, measure, |values| {
+                None => self.of_all_samples(records, measure, |values| {
                     let total = values.len();
                     points::distribution(values, total, self.plot.is_tail)
                 }),
             },
             PlotKind::Histogram { measure, bin } => {
-                self.pooled(records, measure, |values| points::histogram(values, *bin))
+                self.of_all_samples(records, measure, |values| points::histogram(values, *bin))
             }
         };
         // The positions of levels are scaled already.
@@ -153,6 +168,7 @@ impl<'a> View<'a> {
             point.y = product(point.y, y_axis.times);
             point.x_margin = point.x_margin.map(|margin| margin * x_times);
             point.spread = point.spread.map(|ends| ends.map(|y| product(y, y_axis.times)));
+            point.percentiles = point.percentiles.map(|all| all.map(|y| product(y, y_axis.times)));
             point.margin = point.margin.map(|margin| margin * y_axis.times);
         }
         Ok(points)
@@ -161,18 +177,47 @@ impl<'a> View<'a> {
     fn over_factor(&self, records: &[&RunRecord], factor: &str, metric: &str) -> Vec<Point> {
         let point = |(level, x): (&Level, f64)| {
             let runs = records.iter().filter(|record| record.levels[factor] == level.text());
-            let values: Vec<f64> = runs.filter_map(|record| record.figures.get(metric).copied()).collect();
-            Some(mean_point(x, Estimate::of(&values)?))
+            Some(mean_point(x, Estimate::of_metric(self.pooled, runs.copied(), metric)?))
         };
         points::with_gaps(self.x_axis.positions().into_iter().map(point))
+    }
+
+    /// A box for each level: of all samples if `name` is a measure, and otherwise of the runs' values.
+    fn boxes(&self, records: &[&RunRecord], factor: &str, name: &str) -> Vec<Point> {
+        let is_measure = metrics::measures_in(&self.report.metric_names()).contains(name);
+        let values_of = |record: &&RunRecord| -> Vec<f64> {
+            if is_measure {
+                self.samples(record, name).iter().map(|sample| sample.value).collect()
+            } else {
+                record.figures.get(name).copied().into_iter().collect()
+            }
+        };
+        let point = |(level, x): (&Level, f64)| {
+            let runs = records.iter().filter(|record| record.levels[factor] == level.text());
+            let runs: Vec<Vec<f64>> = runs.map(values_of).filter(|values| !values.is_empty()).collect();
+            points::box_point(x, runs.concat(), runs.len())
+        };
+        self.x_axis.positions().into_iter().filter_map(point).collect()
+    }
+
+    /// The values of each run or, if the plot pools repetitions, the means of each repetition.
+    fn independent(&self, records: &[&RunRecord], of_run: impl Fn(&&RunRecord) -> Values) -> Vec<Values> {
+        let Some(factor) = self.pooled else { return records.iter().map(of_run).collect() };
+        let mut levels: BTreeMap<&str, Vec<Values>> = BTreeMap::new();
+        for record in records {
+            levels.entry(&record.levels[factor]).or_default().push(of_run(record));
+        }
+        levels.into_values().map(points::averaged).collect()
     }
 
     fn along_factor(&self, records: &[&RunRecord], [x, y]: [&str; 2], factor: &str) -> Vec<Point> {
         let point = |(level, _): (&Level, f64)| {
             let runs = records.iter().filter(|record| record.levels[factor] == level.text());
-            let pairs = runs.filter_map(|record| Some((*record.figures.get(x)?, *record.figures.get(y)?)));
-            let (xs, ys): (Vec<f64>, Vec<f64>) = pairs.unzip();
-            let (x, y) = (Estimate::of(&xs)?, Estimate::of(&ys)?);
+            let complete = runs.filter(|record| [x, y].iter().all(|name| record.figures.contains_key(*name)));
+            let mean = |name: &str| {
+                Estimate::of(&independent(self.pooled, complete.clone().map(|run| (*run, run.figures[name]))))
+            };
+            let (x, y) = (mean(x)?, mean(y)?);
             Some(Point { x_margin: x.margin, label: Some(level.to_string()), ..mean_point(x.mean, y) })
         };
         points::with_gaps(self.axis_of_factor(factor).positions().into_iter().map(point))
@@ -188,7 +233,7 @@ impl<'a> View<'a> {
             let seconds = metrics::seconds_after(&record.figures, self.warm_up);
             points::statistics(values, statistic, 0..positions.len() as i64, seconds)
         };
-        over_runs(records.iter().map(of_run), |number| positions[number as usize].1)
+        over_runs(self.independent(records, of_run).into_iter(), |number| positions[number as usize].1)
     }
 
     fn over_time(&self, records: &[&RunRecord], intervals: Intervals) -> Result<Vec<Point>, Failure> {
@@ -240,7 +285,9 @@ impl<'a> View<'a> {
                 }
             }
         };
-        let mut points = points::with_spread(records.iter().map(of_run), |number| intervals.seconds(number));
+        let mut points = points::with_spread(self.independent(records, of_run).into_iter(), |number| {
+            intervals.seconds(number)
+        });
         if matches!(series, Series::Samples(..)) {
             points::mark_pauses(&mut points);
         }
@@ -248,7 +295,7 @@ impl<'a> View<'a> {
     }
 
     /// The points that `compute` makes of the samples of all runs together.
-    fn pooled(
+    fn of_all_samples(
         &self,
         records: &[&RunRecord],
         measure: &str,

@@ -29,6 +29,12 @@ impl XAxis {
         XAxis { levels: all.filtered(is_shown), unit, times: axis.times }
     }
 
+    /// An axis on which even numbers are spaced evenly, in ascending order.
+    pub fn of_categories(all: &Levels, is_shown: impl Fn(&Level) -> bool) -> XAxis {
+        let levels = all.filtered(is_shown);
+        XAxis { levels: if all.unit().is_some() { levels.sorted() } else { levels }, unit: None, times: 1.0 }
+    }
+
     pub fn of_time(axis: &Axis) -> XAxis {
         XAxis { levels: Levels::default(), unit: Some(Unit::seconds().base()), times: axis.times }
     }

@@ -11,13 +11,13 @@ use splay_reporters::traffic;
 use super::archived::Archived;
 use super::{Cause, are_same};
 use crate::drops::is_drops;
-use crate::faults;
 use crate::loaded::Loaded;
 use crate::metrics::{self, OF_ENGINE};
 use crate::parts::{self, Instance};
 use crate::row::RunRecord;
 use crate::store::Store;
 use crate::traffic::split_group;
+use crate::{faults, sessions};
 
 impl Archived {
     /// The first thing in which a repeated run differs from the run `id`, and why. `parts` has the archive's samples.
@@ -132,10 +132,13 @@ impl Archived {
         // Earlier releases recorded no sites. The column is then missing, or empty if later runs share the archive.
         let has_sites = metrics::samples(&parts.run(id)).iter().any(|sample| sample.site.is_some());
         ignored.extend((!has_sites).then_some("site"));
+        // Releases up to 0.7.0 kept no sessions.
+        let has_sessions = !parts::repeated_rows(&parts.run(id), sessions::NAME, &[]).is_empty();
         let differs = |name: &&&str| {
             let rows = |folder: PathBuf| parts::repeated_rows(&folder, name, &ignored);
             let is_archived = self.index.is_some()
                 && (is_present || **name != traffic::NAME)
+                && (has_sessions || **name != sessions::NAME)
                 && (has_drops || **name != traffic::DROPS_NAME)
                 && (self.has_present_counts(id) || ![traffic::WIRE_NAME, faults::NAME].contains(*name));
             is_archived && rows(parts.run(id)) != rows(loaded.store.run(&now.id))
