@@ -23,7 +23,7 @@ use std::os::unix::process::ExitStatusExt;
 use splay_common::failure::{STATUS_INTERRUPTED, STATUS_MACHINE, STATUS_NOT_LOGGED_IN, STATUS_UNWRITTEN};
 use splay_drivers::system::signals::is_crash;
 use splay_model::departure::{Cause, Departure, DepartureKind, Severity};
-use splay_report::checks::{Check, CheckKind};
+use splay_report::checks::Check;
 
 pub use facts::Facts;
 
@@ -145,7 +145,7 @@ pub fn judge(facts: &Facts, earlier: &[Trouble], alternatives: Alternatives) -> 
 }
 
 fn needs_progress(check: &Check) -> bool {
-    check.kind.demands_progress() || check.kind == CheckKind::Reachable
+    check.kind.demands_progress() || check.kind.row().must_be_reached
 }
 
 fn disturbance(text: String) -> Trouble {

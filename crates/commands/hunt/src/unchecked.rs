@@ -1,6 +1,6 @@
 //! Decides whether a search without a violation has passed, or has checked too little to say.
 
-use splay_report::checks::{Check, CheckKind, CheckState, Checks, Gap};
+use splay_report::checks::{Check, CheckKind, CheckState, Checks, Deadline, Gap};
 
 use crate::monitor::unreachable;
 
@@ -51,10 +51,10 @@ pub fn lines(checks: &Checks) -> Vec<String> {
 fn is_only_cut_off(check: &Check, all: &Checks) -> bool {
     let has_progress = all.in_state(CheckState::Held).any(|other| other.kind.demands_progress());
     let has_judge = all.iter().any(|other| other.kind == CheckKind::Verdict);
-    match check.kind {
-        CheckKind::Converges if has_judge => !matches!(check.gap, Some(Gap::NoState | Gap::NoSuccess)),
-        CheckKind::Eventually if has_judge => has_progress,
-        CheckKind::Eventually => has_progress && matches!(check.gap, Some(Gap::TimeLimit | Gap::Excused)),
-        _ => false,
+    match check.kind.row().deadline {
+        Some(Deadline::Convergence) if has_judge => !matches!(check.gap, Some(Gap::NoState | Gap::NoSuccess)),
+        Some(Deadline::Progress) if has_judge => has_progress,
+        Some(Deadline::Progress) => has_progress && matches!(check.gap, Some(Gap::TimeLimit | Gap::Excused)),
+        Some(Deadline::Convergence) | None => false,
     }
 }

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use splay_runtime::host::CheckKind;
+
 use crate::tree::{
     Expr, ExprKind, Function, Item, Local, StatKind, each_expr, each_index, each_stat, first_results,
 };
@@ -12,22 +14,31 @@ use crate::{Finding, FindingKind, View};
 const NODE_FIELDS: [&str; 3] = ["position", "state", "exposes"];
 
 pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
-    for condition in callbacks(view, &["always", "eventually", "global", "converges"]).into_iter().flatten() {
+    for condition in callbacks(view, takes_condition).into_iter().flatten() {
         findings.extend(never_true(condition));
     }
     let exposed = exposed_fields(view);
-    for condition in callbacks(view, &["global", "converges"]).into_iter().flatten() {
+    for condition in callbacks(view, takes_condition_on_nodes).into_iter().flatten() {
         missing_fields(view, condition, exposed.as_ref(), findings);
     }
 }
 
-/// The function that each call of these checks is given, if it's known.
-fn callbacks<'a>(view: &'a View<'_>, checks: &[&str]) -> Vec<Option<&'a Function>> {
+/// Whether a function of `splay.check` is given a condition.
+pub fn takes_condition(function: &str) -> bool {
+    CheckKind::of_function(function).is_some_and(|kind| kind.row().takes_condition)
+}
+
+fn takes_condition_on_nodes(function: &str) -> bool {
+    takes_condition(function) && CheckKind::of_function(function).is_some_and(CheckKind::reads_exposed_states)
+}
+
+/// The function that each call of the selected functions of `splay.check` is given, if it's known.
+fn callbacks<'a>(view: &'a View<'_>, is_selected: fn(&str) -> bool) -> Vec<Option<&'a Function>> {
     let mut found = Vec::new();
     each_expr(&view.chunk.body, |expr| {
         if let Some(call) = expr.call()
             && let Some(name) = view.names.called_library_name(call)
-            && name.strip_prefix("splay.check.").is_some_and(|name| checks.contains(&name))
+            && name.strip_prefix("splay.check.").is_some_and(is_selected)
         {
             let function = call.arguments.iter().find_map(|one| view.types.function(view.types.of(one)));
             found.push(function.map(|function| &function.definition));
@@ -53,7 +64,7 @@ fn never_true(condition: &Function) -> Option<Finding> {
 /// All fields of the exposed states, if the program spells them out.
 fn exposed_fields(view: &View<'_>) -> Option<BTreeSet<String>> {
     let mut fields = BTreeSet::new();
-    for exposer in callbacks(view, &["expose"]) {
+    for exposer in callbacks(view, |function| function == "expose") {
         for result in first_results(exposer?) {
             let ExprKind::Table(items) = result.kind else { return None };
             for item in items {

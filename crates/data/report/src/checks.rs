@@ -1,5 +1,7 @@
 //! The four states in which a check can end, and the table of all checks of a run or of a search.
 
+mod table;
+
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -8,40 +10,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::evidence::Evidence;
 
+pub use table::{CheckKind, Deadline, Role, Row, Subject};
+
 /// The terminal names this many checks of each state. The JSON files list all of them.
 pub const MAX_NAMED: usize = 5;
-
-/// The function that declared a check.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum CheckKind {
-    Always,
-    Eventually,
-    Unreachable,
-    Reachable,
-    Global,
-    /// `check.converges`, `check.set` and `check.counter`.
-    Converges,
-    History,
-    /// `proof.judge`.
-    Verdict,
-    /// An error of the program, or a check of a splayd that doesn't report kinds.
-    #[default]
-    #[serde(other)]
-    Other,
-}
-
-impl CheckKind {
-    /// Whether it demands that something happens, and not only that nothing goes wrong.
-    pub fn demands_progress(self) -> bool {
-        matches!(self, CheckKind::Eventually | CheckKind::Converges | CheckKind::Verdict)
-    }
-
-    /// Whether it looks at the states that instances expose.
-    pub fn reads_exposed_states(self) -> bool {
-        matches!(self, CheckKind::Global | CheckKind::Converges)
-    }
-}
 
 /// How far a check has come, as the runtime reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,7 +10,7 @@ use std::time::Duration;
 use splay_drivers::disk_share::JobDisk;
 use splay_drivers::real::perimeter::Perimeter;
 use splay_model::Job;
-pub use splay_report::checks::{CheckKind, CheckStage, word_of};
+pub use splay_report::checks::{CheckKind, CheckStage, Deadline, word_of};
 pub use splay_report::{
     CallStep, CheckReport, CoverageReport, Difference, EndReason, INSTANCE_CONTINUES, InstanceNumber,
     MessageCounts, NO_FAILURE, OutputStream, ProgramSeed, Report, ResourceUsage, Sample, SentTraffic,

@@ -13,8 +13,7 @@ use splay_drivers::driver::Driver;
 use splay_drivers::real::{RealDriver, Waker};
 
 use crate::host::{
-    CheckKind, CheckReport, CheckStage, EndReason, InstanceConfig, InstanceNumber, OutputStream, Report,
-    WorkerConfig,
+    CheckReport, CheckStage, EndReason, InstanceConfig, InstanceNumber, OutputStream, Report, WorkerConfig,
 };
 use crate::signals::{self, STATUS_INTERRUPTED};
 use crate::worker::Worker;
@@ -60,12 +59,10 @@ impl ProgramReport {
             CheckReport::Violated { name, message, .. } => {
                 Some(ProgramReport::ThreadDied { error: format!("violated: {name}: {message}") })
             }
-            CheckReport::Stage {
-                name,
-                kind: CheckKind::History | CheckKind::Reachable,
-                stage: CheckStage::Registered,
-            }
-            | CheckReport::Stage { name, stage: CheckStage::Unsupported, .. } => {
+            CheckReport::Stage { name, kind, stage }
+                if stage == CheckStage::Unsupported
+                    || (stage == CheckStage::Registered && kind.row().is_judged_afterwards) =>
+            {
                 let line = format!("splay: not checked: `{name}`; use `splay sim`").into_bytes();
                 Some(ProgramReport::Line { stream: OutputStream::Err, line })
             }

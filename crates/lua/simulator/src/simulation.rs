@@ -21,8 +21,7 @@ use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioRe
 use splay_model::seed::{Purpose, Seeding};
 use splay_model::{ListError, NodeLists};
 use splay_runtime::host::{
-    CheckKind, CheckReport, ETCD_INSTANCE, EndReason, InstanceConfig, InstanceMode, OutputStream, Report,
-    WorkerConfig,
+    CheckReport, ETCD_INSTANCE, EndReason, InstanceConfig, InstanceMode, OutputStream, Report, WorkerConfig,
 };
 use splay_runtime::program::Program;
 use splay_runtime::worker::{CONDITIONS_CHECK, StepResult, Tuning, Worker, apply};
@@ -463,7 +462,7 @@ fn is_own_check(report: &Report, instances: &[u32]) -> bool {
     let Report::Check { instance, check, .. } = report else { return false };
     let is_own = match **check {
         CheckReport::Violated { ref name, .. } if name == CONDITIONS_CHECK => false,
-        CheckReport::Violated { kind, .. } => !kind.reads_exposed_states() && kind != CheckKind::Verdict,
+        CheckReport::Violated { kind, .. } => !kind.is_about_all_nodes(),
         CheckReport::Operation { .. } => true,
         _ => false,
     };

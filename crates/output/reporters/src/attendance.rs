@@ -7,30 +7,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use splay_report::InstanceNumber;
-use splay_report::checks::CheckKind;
-
-/// The nodes that a check is about.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Role {
-    /// Nodes that have ever exposed a state.
-    Replica,
-    /// Nodes that have ever evaluated a `check.always`.
-    Asserter,
-    /// The check watches a service from outside, so every node matters.
-    Any,
-}
-
-impl Role {
-    /// `None`: losing a node doesn't weaken this kind of check.
-    pub fn in_check(kind: CheckKind) -> Option<Role> {
-        match kind {
-            CheckKind::Global | CheckKind::Converges => Some(Role::Replica),
-            CheckKind::Always => Some(Role::Asserter),
-            CheckKind::Eventually | CheckKind::History => Some(Role::Any),
-            _ => None,
-        }
-    }
-}
+use splay_report::checks::Role;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attendance {

@@ -98,8 +98,7 @@ impl CheckResults {
         self.coverage.apply(at, instance, check);
         match check.clone() {
             CheckReport::Violated { name, message, kind, .. } => {
-                let is_of_all = kind.reads_exposed_states() || kind == CheckKind::Verdict;
-                let concerned = if is_of_all { Vec::new() } else { vec![instance] };
+                let concerned = if kind.is_about_all_nodes() { Vec::new() } else { vec![instance] };
                 let (instance, operations) = (Some(instance), Vec::new());
                 self.violations.push(Violation { at, instance, name, message, concerned, operations });
             }
@@ -194,7 +193,7 @@ impl CheckResults {
     fn conclude_within(&mut self, at: Duration, budget: Budget) {
         let was_concluded = std::mem::replace(&mut self.is_concluded, true);
         for ((name, kind), stage) in &self.stages {
-            if (*kind, *stage) == (CheckKind::Reachable, CheckStage::Registered) && !self.is_one_of_many {
+            if kind.row().must_be_reached && *stage == CheckStage::Registered && !self.is_one_of_many {
                 self.violations.push(Violation::at_end(at, name, Gap::NotReached.to_string()));
             }
         }
@@ -287,7 +286,7 @@ impl CheckResults {
             (_, CheckKind::History) if self.is_concluded => {
                 return self.judged.get(name).map_or(Some(Gap::NoSuccess), |outcome| outcome.err());
             }
-            (_, CheckKind::Reachable) if self.is_concluded => Gap::NotReached,
+            _ if kind.row().must_be_reached && self.is_concluded => Gap::NotReached,
             _ if self.excused.contains(name) => Gap::Excused,
             _ => end,
         })

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use splay_history::{Phase, Tally};
-use splay_report::checks::{Check, CheckKind, CheckState, Gap};
+use splay_report::checks::{Check, CheckKind, CheckState, Gap, Role, Subject};
 use splay_report::evidence::Evidence;
 use splay_report::{CheckReport, CoverageReport, EndReason, InstanceNumber, ResourceUsage};
 
-use crate::attendance::{Attendance, Role};
+use crate::attendance::Attendance;
 use crate::participation::Participation;
 
 /// A node's latest instance.
@@ -156,10 +156,11 @@ impl Coverage {
     }
 
     fn add_participant(&mut self, instance: InstanceNumber, key: (String, CheckKind)) {
-        if matches!(key.1, CheckKind::Always | CheckKind::History) {
+        let row = key.1.row();
+        if row.is_ongoing {
             self.ongoing.entry(instance).or_default().insert(key.clone());
         }
-        if key.1 == CheckKind::Always {
+        if row.role == Some(Role::Asserter) {
             self.members.insert((Role::Asserter, instance));
         }
         self.local.entry(key).or_default().nodes.insert(instance);
@@ -215,13 +216,16 @@ impl Coverage {
             return check;
         }
         let key = (check.name.clone(), check.kind);
-        let found = match check.kind {
-            CheckKind::History => self.of_history(&key),
-            CheckKind::Global | CheckKind::Converges => self.of_global_check(&key),
-            CheckKind::Verdict => self.verdict.map(|(_, evidence)| (evidence, None)),
+        let row = check.kind.row();
+        let found = match row.subject {
+            Subject::Operations => self.of_history(&key),
+            Subject::ExposedStates => self.of_global_check(&key),
+            Subject::Answers => self.verdict.map(|(_, evidence)| (evidence, None)),
             // A later failure doesn't change the fact that a point was reached.
-            CheckKind::Reachable => self.of_local_check(&key).map(|(evidence, _)| (evidence, None)),
-            _ => self.of_local_check(&key),
+            Subject::Instance if row.must_be_reached => {
+                self.of_local_check(&key).map(|(evidence, _)| (evidence, None))
+            }
+            Subject::Instance => self.of_local_check(&key),
         };
         let Some((evidence, gap)) = found else { return check };
         let of_run = || self.absent_nodes(&key).or_else(|| self.unanswered_function());
@@ -269,7 +273,8 @@ impl Coverage {
     fn of_local_check(&self, key: &(String, CheckKind)) -> Option<(Evidence, Option<ExplainedGap>)> {
         let LocalCheck { nodes, last_end, .. } = self.local.get(key)?;
         let has_stopped = last_end.is_some_and(|(at, is_early)| is_early && at < self.last_end);
-        let gap = Role::in_check(key.1)
+        let role = key.1.row().role;
+        let gap = role
             .and_then(|role| self.failure(role))
             .or_else(|| has_stopped.then(|| explained(Gap::StoppedEarly)));
         let stopped = nodes
@@ -278,7 +283,7 @@ impl Coverage {
             .filter(|node| node.has_stopped_early);
         let evidence = Evidence {
             nodes: Some(nodes.len() as u32),
-            stopped_nodes: (key.1 == CheckKind::Always).then(|| stopped.count() as u32),
+            stopped_nodes: (role == Some(Role::Asserter)).then(|| stopped.count() as u32),
             // The stored checks of a job don't say which nodes started.
             started_nodes: (self.started_nodes > 0).then_some(self.started_nodes),
             until: last_end.map(|(at, _)| at),

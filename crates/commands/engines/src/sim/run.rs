@@ -9,7 +9,6 @@ use splay_common::interrupt::Interrupt;
 use splay_common::shell::shell_line;
 use splay_model::quantity::duration_text;
 use splay_report::Engine;
-use splay_report::checks::CheckKind;
 use splay_report::event::StopCause;
 use splay_reporters::perfetto::Perfetto;
 use splay_runtime::profile::{start_profiler, take_profile};
@@ -146,7 +145,7 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
             let chosen = notable_entries(&tail, &first.concerned, PRINTED_ENTRIES);
             let checks = reporter.run_state().checks();
             let is_convergence =
-                checks.iter().any(|check| (&check.name, check.kind) == (&first.name, CheckKind::Converges));
+                checks.iter().any(|check| check.name == first.name && check.kind.awaits_convergence());
             let is_strict = (spec.common.faults.is_some() || spec.common.churn.is_some())
                 && !spec.engine.rules.excuse_deadlines;
             let hint = if is_convergence && is_strict { DEADLINE_HINT } else { "" };

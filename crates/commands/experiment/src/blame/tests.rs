@@ -2,6 +2,7 @@ use std::process::ExitStatus;
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use splay_report::checks::CheckKind;
 
 use super::facts::MemoryShortage;
 use super::*;

@@ -7,8 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use splay_report::checks::{Check, CheckKind, CheckState, Checks};
-use splay_reporters::attendance::Role;
+use splay_report::checks::{Check, CheckKind, CheckState, Checks, Role};
 
 use super::messages::RunOutcome;
 
@@ -70,7 +69,7 @@ impl HuntEvidence {
 
     /// Why the checks of all runs together say too little about restarts.
     pub fn doubt(&self, checks: &Checks) -> Option<String> {
-        let check_of = |role| checks.iter().find(|check| Role::in_check(check.kind) == Some(role));
+        let check_of = |role| checks.iter().find(|check| check.kind.row().role == Some(role));
         let losses = self.lost.iter().filter(|(seat, _)| seat.1 == Role::Any || self.members.contains(seat));
         let losses = losses.filter_map(|(&(_, role, node), run)| Some((run, node, &check_of(role)?.name)));
         if let Some((run, node, name)) = losses.min() {

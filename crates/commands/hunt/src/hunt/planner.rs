@@ -23,7 +23,6 @@ use std::time::Duration;
 
 use splay_model::script::{FaultRule, Script};
 use splay_model::seed::{Purpose, SplitMix64};
-use splay_report::checks::CheckKind;
 
 use super::blackout::Blackouts;
 use super::dense::DenseFaults;
@@ -302,13 +301,10 @@ pub fn smallest_cluster(instances: u32) -> u32 {
 }
 
 fn excuses(rule: &FaultRule, found: &FoundViolation, limits: &FaultLimits) -> bool {
-    match found.kind {
-        CheckKind::Converges => rule.fault.restarts_convergence(),
-        _ => {
-            rule.fault.excuses_deadlines()
-                || limits.replicated.iter().any(|group| group.is_slowed_by(&rule.fault))
-        }
+    if found.kind.awaits_convergence() {
+        return rule.fault.restarts_convergence();
     }
+    rule.fault.excuses_deadlines() || limits.replicated.iter().any(|group| group.is_slowed_by(&rule.fault))
 }
 
 /// Whether a violation counts: a state that must be reached within a time needs that time without faults.

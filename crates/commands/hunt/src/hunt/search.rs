@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use splay_common::failure::Failure;
 use splay_model::script::{FaultRule, Script};
-use splay_report::checks::{Check, CheckKind, CheckState, Checks, Gap};
+use splay_report::checks::{Check, CheckKind, CheckState, Checks, Deadline, Gap};
 use splay_reporters::check_results::VerdictState;
 use splay_reporters::warnings::warn;
 use splay_simulator::dissect::points::PointKind;
@@ -185,9 +185,10 @@ impl SearchStats {
             }
         }
         self.evidence.add(self.runs, case.instances, outcome);
-        let is_late = outcome.found.as_ref().is_some_and(|found| found.kind == CheckKind::Eventually);
+        let is_late =
+            outcome.found.as_ref().is_some_and(|found| found.kind.row().deadline == Some(Deadline::Progress));
         self.excused += u64::from(outcome.excuses_eventually || is_late && !is_failing);
-        let convergences = || outcome.checks.iter().filter(|check| check.kind == CheckKind::Converges);
+        let convergences = || outcome.checks.iter().filter(|check| check.kind.awaits_convergence());
         let is_unagreed =
             convergences().any(|check| matches!(check.gap, Some(Gap::TimeLimit | Gap::Excused)));
         let may_desert = convergences().next().is_some() && outcome.verdict == VerdictState::Absent;
@@ -276,7 +277,7 @@ impl SearchStats {
         for Check { name, kind, state, gap, .. } in Vec::from(self.checks.clone()) {
             match (kind, verdict) {
                 _ if state == CheckState::Violated => {}
-                (CheckKind::Reachable, _) if gap.is_some() && is_complete => {
+                _ if kind.row().must_be_reached && gap.is_some() && is_complete => {
                     self.checks.replace(Check::violated(&name, kind, &Gap::NotReached.to_string()));
                 }
                 (CheckKind::Verdict, Some(gap)) => self.checks.replace(Check::with_gap(&name, kind, gap)),
@@ -301,7 +302,7 @@ impl SearchStats {
     /// Declared states that no run reached.
     pub fn unreached(&self) -> impl Iterator<Item = &String> {
         let violated = self.checks.in_state(CheckState::Violated);
-        violated.filter(|check| check.kind == CheckKind::Reachable).map(|check| &check.name)
+        violated.filter(|check| check.kind.row().must_be_reached).map(|check| &check.name)
     }
 
     fn line(&self, taken: Duration) -> String {

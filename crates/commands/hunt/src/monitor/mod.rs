@@ -16,7 +16,7 @@ use splay_model::churn::{ChurnEvent, NodeAction};
 use splay_model::departure::{Departure, DepartureKind};
 use splay_model::faults::{CrashMode, Effect, Fault, NodeSet, Row, Targets};
 use splay_model::scenario::{ScenarioChange, ScenarioReport};
-use splay_report::checks::{Check, CheckKind, Gap};
+use splay_report::checks::{Check, CheckKind, Deadline, Gap};
 use splay_reporters::check_results::{CheckResults, VerdictState};
 use splay_reporters::script_audit::ScriptAudit;
 use splay_reporters::seeds::ProgramSeeds;
@@ -357,7 +357,7 @@ impl RunMonitor {
                 self.check_results.apply(at, instance, &check);
             }
             CheckReport::Excused { kind, within, .. } => {
-                self.excuses_eventually |= kind == CheckKind::Eventually;
+                self.excuses_eventually |= kind.row().deadline == Some(Deadline::Progress);
                 let within = Some(within);
                 self.excused.get_or_insert(FoundViolation { at, within, kind, ..FoundViolation::default() });
                 self.check_results.apply(at, instance, &check);

@@ -23,7 +23,8 @@ fn result_of_reader(module: &str, function: &str) -> Option<TypeSet> {
         ("splay.misc", "empty" | "equal" | "equals") | ("splay.nodes", "same") => BOOLEAN,
         ("splay.messages", "me" | "node") => NODE_VALUE,
         ("splay.nodes", "at") => NODE_TABLE | NIL,
-        ("splay.check", "always" | "eventually" | "expose" | "global" | "converges")
+        ("splay.check", function) if crate::checks::takes_condition(function) => UNKNOWN,
+        ("splay.check", "expose")
         | ("splay.events", "run" | "thread" | "periodic")
         | ("splay.messages", "every" | "after")
         | ("splay.log", "print" | "debug" | "info" | "warning" | "error") => UNKNOWN,

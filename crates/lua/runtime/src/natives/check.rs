@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use super::function_table;
 use crate::codec::benc;
-use crate::host::{CheckKind, CheckReport, CheckStage, CoverageReport, Difference, VERDICT};
+use crate::host::{CheckKind, CheckReport, CheckStage, CoverageReport, Deadline, Difference, VERDICT};
 use crate::native;
 use crate::vm::reporting::checks::Exposure;
 use crate::vm::{Ctx, Instance, NativeError, NativeModule, OldBehaviour, Return, Stack};
@@ -172,15 +172,9 @@ fn first_of_list(stack: Stack, index: i32) -> Option<Vec<u8>> {
 
 /// Reads the first two arguments of most functions here.
 fn kind_and_name(stack: Stack) -> Result<(CheckKind, String), NativeError> {
-    let kind = match &*stack.check_bytes(1)? {
-        b"always" => CheckKind::Always,
-        b"eventually" => CheckKind::Eventually,
-        b"unreachable" => CheckKind::Unreachable,
-        b"reachable" => CheckKind::Reachable,
-        b"global" => CheckKind::Global,
-        b"converges" => CheckKind::Converges,
-        b"history" => CheckKind::History,
-        _ => return Err("no such kind of check".into()),
+    let function = stack.check_bytes(1)?;
+    let Some(kind) = str::from_utf8(&function).ok().and_then(CheckKind::of_function) else {
+        return Err("no such kind of check".into());
     };
     Ok((kind, text(stack, 2)?))
 }
@@ -215,7 +209,7 @@ native! {
             Exposure::Constant if kind.reads_exposed_states() => CheckStage::ExercisedOnConstantStates,
             _ => CheckStage::Exercised,
         };
-        if matches!(kind, CheckKind::Always | CheckKind::Reachable) {
+        if kind.row().counts_exercises {
             cx.report_coverage(CoverageReport::HeldLocally { name: name.clone(), kind });
         }
         cx.report_stage(name, kind, stage);
@@ -262,7 +256,7 @@ native! {
     fn violated(cx, stack) {
         let ((kind, name), message) = (kind_and_name(stack)?, text(stack, 3)?);
         let within = stack.number(4).map(|_| seconds(stack, 4)).transpose()?;
-        if kind == CheckKind::Eventually && !must_progress(cx, cx.number()) {
+        if kind.row().deadline == Some(Deadline::Progress) && !must_progress(cx, cx.number()) {
             return Ok(Return::Values(0));
         }
         let difference = stack.text(5).map(|path| {
@@ -273,7 +267,7 @@ native! {
         if kind.reads_exposed_states() {
             cx.totals.checks.violation.replace(Some(message.clone()));
         }
-        if kind == CheckKind::Converges {
+        if kind.awaits_convergence() {
             // If a fault excuses it, the check hasn't held yet.
             cx.report_stage(name.clone(), kind, CheckStage::Pending);
         }

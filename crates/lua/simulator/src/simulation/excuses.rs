@@ -6,11 +6,11 @@ use std::time::Duration;
 use splay_model::churn::NodeAction;
 use splay_model::faults::Fault;
 use splay_model::scenario::{RESTART_INTERVAL, ScenarioChange};
-use splay_runtime::host::{CheckKind, CheckReport, Report};
+use splay_runtime::host::{CheckReport, Deadline, Report};
 
 use crate::driver::EPOCH;
 
-/// The disturbances that count for one kind of check.
+/// The disturbances that count for one kind of deadline.
 #[derive(Debug, Default)]
 struct Disturbances {
     /// Number of those that last.
@@ -72,10 +72,10 @@ impl Excuses {
     pub fn apply(&self, report: &mut Report) {
         let Report::Check { at, check, .. } = report else { return };
         let CheckReport::Violated { ref name, kind, within: Some(within), .. } = **check else { return };
-        let disturbances = match kind {
-            CheckKind::Eventually => &self.of_eventually,
-            CheckKind::Converges => &self.of_convergence,
-            _ => return,
+        let disturbances = match kind.row().deadline {
+            Some(Deadline::Progress) => &self.of_eventually,
+            Some(Deadline::Convergence) => &self.of_convergence,
+            None => return,
         };
         if disturbances.active.get() > 0 || disturbances.calm_since.get() > at.saturating_sub(EPOCH + within)
         {
