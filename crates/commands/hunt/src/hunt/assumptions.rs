@@ -8,7 +8,7 @@ use splay_model::groups::Groups;
 use super::generate::FaultGenerator;
 use super::kind::FaultKind;
 use super::limits::spared_nodes;
-use super::note;
+use super::plan::Remarks;
 use super::quorums::ReplicatedGroup;
 
 /// Moves the declarations of replicated groups from `tolerated` to the generator, which leaves only kinds of faults.
@@ -52,11 +52,11 @@ pub fn refuse_disk_faults(tolerated: &BTreeSet<String>, generator: &FaultGenerat
 }
 
 /// Tells the user which of the tolerated faults the options leave out.
-pub fn note_untried(tolerated: &BTreeSet<String>, generator: &FaultGenerator) {
+pub fn note_untried(tolerated: &BTreeSet<String>, generator: &FaultGenerator, remarks: &mut Remarks) {
     let is_left_out = |name: &&str| FaultKind::named(name).is_ok_and(|kind| !generator.kinds.contains(&kind));
     let untried: Vec<&str> = tolerated.iter().map(String::as_str).filter(is_left_out).collect();
     if !untried.is_empty() {
-        note(&format!("not tried: {}, which the program tolerates", untried.join(" ")));
+        remarks.note(&format!("not tried: {}, which the program tolerates", untried.join(" ")));
     }
 }
 
@@ -66,6 +66,7 @@ pub fn apply(
     groups: &Groups,
     is_permanent: bool,
     generator: &mut FaultGenerator,
+    remarks: &mut Remarks,
 ) -> Result<(), Failure> {
     for (faults, reason) in assumptions {
         let mut keeps_crashes = false;
@@ -73,9 +74,9 @@ pub fn apply(
             keeps_crashes |= exclude(fault, groups, generator)
                 .map_err(|error| Failure::Usage(format!("check.assume_no: {error}")))?;
         }
-        note(&format!("skipping `{faults}` faults: {reason} (override with --kinds)"));
+        remarks.note(&format!("skipping `{faults}` faults: {reason} (override with --kinds)"));
         if is_permanent && keeps_crashes {
-            note("--permanent still tries crashes from which a node never returns");
+            remarks.note("--permanent still tries crashes from which a node never returns");
         }
     }
     Ok(())

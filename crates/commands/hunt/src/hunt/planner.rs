@@ -76,8 +76,8 @@ pub struct RunSpace<'a> {
     pub varies_size: bool,
     /// Runs of earlier hunts, which come first.
     pub kept: &'a [TestCase],
-    pub permanent: Option<PermanentFaults>,
-    pub blackouts: Option<Blackouts>,
+    pub permanent: Option<&'a PermanentFaults>,
+    pub blackouts: Option<&'a Blackouts>,
     pub sites: Option<SiteFaults>,
 }
 
@@ -186,7 +186,7 @@ impl<'a> Planner<'a> {
         }
         let random = &mut space.start.seed.stream(Purpose::HuntRun(number));
         let (bare, generator) = space.bare_case(number, random);
-        if let Some(permanent) = space.permanent.as_ref().filter(|_| random.below(2) == 0) {
+        if let Some(permanent) = space.permanent.filter(|_| random.below(2) == 0) {
             return self.permanent_case(permanent, bare, random);
         }
         if let Some(case) = space.site_case(number, &bare, random) {
@@ -195,7 +195,7 @@ impl<'a> Planner<'a> {
         let mut case = self.temporary_case(number, bare, &generator, random);
         // A blackout is drawn last, so the other runs are the same with and without blackouts.
         let is_due = number > SPECIAL_RUNS && number % SPECIAL_RUNS == 1 || generator.kinds.is_empty();
-        if let Some(blackouts) = self.space.blackouts.as_ref().filter(|_| is_due) {
+        if let Some(blackouts) = self.space.blackouts.filter(|_| is_due) {
             blackouts.add_to(&mut case, &self.space.start, &generator, random);
         }
         case

@@ -11,8 +11,8 @@ use splay_engines::sim::spec::SimSpec;
 use splay_machines::RemoteEvent;
 use splay_model::script::Script;
 
-use super::generate::FaultGenerator;
 use super::messages::{RunOutcome, RunRequest};
+use super::plan::RunSettings;
 use super::runners::Runners;
 use super::shrink::without_nodes_above;
 use super::{TestCase, verdict};
@@ -28,20 +28,10 @@ pub struct RunnerPool {
     /// Runs without a runner, because theirs was lost with its machine.
     waiting: Vec<RequestedRun>,
     last_run_id: u64,
-    /// Decides which targeted faults are allowed.
-    pub generator: FaultGenerator,
-    /// See `splay sim --judge-after`.
-    pub judge_after: Option<Duration>,
-    /// See [`RunRequest`].
-    pub needs_verdict: bool,
-    /// The script of `--faults`. Without one, faults excuse missed deadlines, as with `splay sim --excuse-deadlines`.
-    pub own_faults: Option<Script>,
-    /// See [`RunRequest`].
-    pub failures: bool,
-    /// See [`RunRequest`].
-    pub audits: bool,
+    /// They apply to the runs that are submitted from now on.
+    pub settings: RunSettings,
     /// A run with `--churn`, whose script creates a different number of nodes with each seed.
-    pub with_churn: Option<SimSpec>,
+    with_churn: Option<SimSpec>,
 }
 
 struct RequestedRun {
@@ -58,30 +48,25 @@ pub struct FinishedRun {
 }
 
 impl RunnerPool {
-    pub fn new(runners: Runners, generator: FaultGenerator) -> RunnerPool {
+    pub fn new(runners: Runners, spec: &SimSpec, settings: RunSettings) -> RunnerPool {
         RunnerPool {
             runs: (0..runners.count).map(|runner| (runner, None)).collect(),
             runners,
             waiting: Vec::new(),
             last_run_id: 0,
-            judge_after: None,
-            needs_verdict: false,
-            own_faults: None,
-            failures: false,
-            audits: false,
-            with_churn: None,
-            generator,
+            settings,
+            with_churn: spec.common.churn.is_some().then(|| spec.clone()),
         }
     }
 
     /// Whether the hunt has given a run permanent faults.
     fn has_core(&self, case: &TestCase) -> bool {
-        self.own_faults.is_none() && case.script.core().is_some()
+        self.settings.own_faults.is_none() && case.script.core().is_some()
     }
 
     /// The value of `splay sim --judge-after` for a run.
     pub fn judge_after_in(&self, case: &TestCase) -> Option<Duration> {
-        if self.has_core(case) { Some(case.limit.max(verdict::NEVER)) } else { self.judge_after }
+        if self.has_core(case) { Some(case.limit.max(verdict::NEVER)) } else { self.settings.judge_after }
     }
 
     pub fn has_idle(&self) -> bool {
@@ -105,16 +90,16 @@ impl RunnerPool {
             instances: case.instances,
             limit: case.limit,
             judge_after: self.judge_after_in(&case),
-            needs_verdict: self.needs_verdict && !self.has_core(&case),
-            excuse_deadlines: self.own_faults.is_none(),
-            failures: self.failures,
+            needs_verdict: self.settings.needs_verdict && !self.has_core(&case),
+            excuse_deadlines: self.settings.own_faults.is_none(),
+            failures: self.settings.failures,
             faults: case.script.to_string(),
             latency: case.latency.map(str::to_owned),
             detailed,
-            audits: self.audits,
+            audits: self.settings.audits,
             targeted: case.targeted.clone(),
             ambushes: case.ambushes.clone(),
-            generator: self.generator.for_run(case.instances, &case.script),
+            generator: self.settings.generator.for_run(case.instances, &case.script),
         };
         self.last_run_id += 1;
         self.waiting.push(RequestedRun { id: RunId(self.last_run_id), case, request });

@@ -204,7 +204,7 @@ impl<'a> HuntReport<'a> {
             self.spec_of(&small, SCRIPT, &RunRules { judge_after, needs_excuse, violated_at: found.at })?;
         let program = Arc::new(again.load_program()?);
         let judgement = Judgement {
-            failures: pool.failures,
+            failures: pool.settings.failures,
             check_time: again.common.check_time,
             verdict_after: judge_after,
         };
@@ -218,7 +218,7 @@ impl<'a> HuntReport<'a> {
         write_page(&self.results.folder().join(PAGE), &again.name, &page.data)?;
         self.violation = Some(ViolationReport {
             confirmed: !interrupt.is_requested()
-                && repeats_violation(&again, self.results, &found, pool.failures, interrupt)?,
+                && repeats_violation(&again, self.results, &found, pool.settings.failures, interrupt)?,
             unconfirmed: interrupt.is_requested(),
             name: found.name,
             message: found.message,

@@ -15,6 +15,7 @@ use splay_simulator::dissect::points::PointKind;
 use super::evidence::HuntEvidence;
 use super::kind::{FaultKind, narrowest_kind};
 use super::messages::RunOutcome;
+use super::plan::HuntPlan;
 use super::planner::{Planner, counts_as_violation};
 use super::pool::{FinishedRun, RunId, RunnerPool};
 use super::targets::{MAX_KINDS, MAX_TARGETED, TargetedFault};
@@ -128,7 +129,12 @@ impl Search<'_> {
                 && let Some(number) = in_progress.remove(&id).filter(|number| *number < last)
             {
                 let counts = |found: &&FoundViolation| {
-                    counts_as_violation(found, &case.script, pool.own_faults.as_ref(), &pool.generator.limits)
+                    counts_as_violation(
+                        found,
+                        &case.script,
+                        pool.settings.own_faults.as_ref(),
+                        &pool.settings.generator.limits,
+                    )
                 };
                 if let Some(found) = outcome.found.as_ref().filter(counts) {
                     last = number + 1;
@@ -142,7 +148,7 @@ impl Search<'_> {
             while let Some((case, outcome)) = made.get(&stats.runs).filter(|_| stats.runs < last) {
                 let is_failing = failing.as_ref().is_some_and(|failing| failing.run == stats.runs + 1);
                 stats.add(case, outcome, is_failing);
-                stats.add_kinds(case, outcome, pool.own_faults.as_ref());
+                stats.add_kinds(case, outcome, pool.settings.own_faults.as_ref());
             }
             control.show_progress(|| stats.line(begun.elapsed()));
         }
@@ -150,6 +156,17 @@ impl Search<'_> {
 }
 
 impl SearchStats {
+    pub fn new(plan: &HuntPlan) -> SearchStats {
+        let mut stats = SearchStats {
+            usual_ends: plan.first.finished,
+            awaits_progress: plan.awaits_progress,
+            ..SearchStats::default()
+        };
+        // The search makes the first run again, but a runner reports each event only once.
+        stats.add_seen(1, &plan.first.seen);
+        stats
+    }
+
     /// Adds the next run, in the order of their numbers.
     fn add(&mut self, case: &TestCase, outcome: &RunOutcome, is_failing: bool) {
         self.sizes.insert(case.instances);
@@ -264,7 +281,7 @@ impl SearchStats {
     }
 
     /// Adds what a run has reached.
-    pub fn add_seen(&mut self, run: u64, seen: &[String]) {
+    fn add_seen(&mut self, run: u64, seen: &[String]) {
         for label in seen {
             let first = self.seen.entry(label.clone()).or_insert(run);
             *first = run.min(*first);

@@ -13,9 +13,10 @@ use std::time::Duration;
 use splay_model::quantity::duration_text;
 use splay_reporters::check_results::VerdictState;
 
+use super::TestCase;
 use super::generate::active_periods;
 use super::messages::RunOutcome;
-use super::{TestCase, note};
+use super::plan::Remarks;
 
 /// A verdict asks all nodes, but twins may lie, and permanent faults keep some from answering. Then it is due at a time that
 /// even a longer repetition of a run does not reach.
@@ -29,7 +30,7 @@ pub fn judge_after(start: &TestCase, until: Duration) -> Duration {
 }
 
 /// Whether the first run shows that the program gives a verdict after the faults. A note tells why a judge is ignored.
-pub fn is_judged(first: &RunOutcome, after: Duration, limit: Duration) -> bool {
+pub fn is_judged(first: &RunOutcome, after: Duration, limit: Duration, remarks: &mut Remarks) -> bool {
     let (is_complete, at) = (first.found.is_none(), duration_text(after));
     let reason = match first.verdict {
         VerdictState::Absent => return false,
@@ -39,6 +40,6 @@ pub fn is_judged(first: &RunOutcome, after: Duration, limit: Duration) -> bool {
         }
         _ => return true,
     };
-    note(&format!("the verdict is not checked: {reason}"));
+    remarks.note(&format!("the verdict is not checked: {reason}"));
     false
 }

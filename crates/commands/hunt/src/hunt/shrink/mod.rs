@@ -213,7 +213,12 @@ impl Shrinker<'_> {
         };
         found.name == self.found.name
             && has_same_reason
-            && counts_as_violation(found, script, self.pool.own_faults.as_ref(), &self.generator.limits)
+            && counts_as_violation(
+                found,
+                script,
+                self.pool.settings.own_faults.as_ref(),
+                &self.generator.limits,
+            )
     }
 
     /// Returns the first of `candidates` that violates the same check with no more fault events, else `case`.
@@ -348,7 +353,7 @@ impl Shrinker<'_> {
         let few = |instances: &u32| *instances < 8 || instances.is_power_of_two();
         let fewest = match self.found.within {
             // Too few instances for a quorum miss every deadline.
-            Some(_) => smallest_cluster(self.pool.generator.nodes),
+            Some(_) => smallest_cluster(self.pool.settings.generator.nodes),
             None => 1,
         };
         let mut smaller = Vec::new();
