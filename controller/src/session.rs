@@ -522,7 +522,9 @@ fn encode_nodes(head: &SharedNodeList, positions: &[(u32, u32)]) -> Vec<u8> {
     for (seat, position) in positions {
         bytes.extend_from_slice(format!("li{seat}ei{position}ee").as_bytes());
     }
-    bytes.extend_from_slice(if head.unproven { b"e8:unproveni1eee" } else { b"eee" });
+    bytes.push(b'e');
+    bytes.extend_from_slice(if head.unproven { b"8:unproveni1e" } else { b"" });
+    bytes.extend_from_slice(if head.whole { b"5:wholei1eee" } else { b"ee" });
     bytes
 }
 
@@ -544,6 +546,7 @@ mod tests {
                 list_type: ListType::Random,
                 list_size: 7,
                 unproven: packed.is_some(),
+                whole: !nodes.is_empty(),
             };
             let positions = vec![(4, 1), (10, 2)];
             let whole = JobNodes {
@@ -554,6 +557,7 @@ mod tests {
                 list_type: ListType::Random,
                 list_size: 7,
                 unproven: head.unproven.into(),
+                whole: head.whole.into(),
             };
             assert_eq!(encode_nodes(&head, &positions), encode(&ToSplayd::Nodes(whole)));
         }

@@ -330,6 +330,7 @@ fn build_perimeter(setup: &JobSetup, nodes: &JobNodes) -> Perimeter {
 fn set_members(perimeter: &Perimeter, nodes: &JobNodes) {
     let own: Vec<_> = local_positions(nodes).map(|position| &nodes.nodes[position as usize - 1]).collect();
     perimeter.set_nodes(&nodes.nodes, &own, nodes.unproven == 1);
+    perimeter.keep_datagrams_whole(nodes.whole == 1);
 }
 
 /// A topology, and the site of each node.

@@ -37,6 +37,7 @@ fn nodes(ports: &[u16], positions: &[(u32, u32)]) -> JobNodes {
         packed: Default::default(),
         list_size: 0,
         unproven: 0,
+        whole: 0,
     }
 }
 

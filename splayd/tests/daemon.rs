@@ -422,6 +422,7 @@ async fn invalid_jobs_are_refused() {
         list_type: splay_model::ListType::Head,
         list_size: 0,
         unproven: 0,
+        whole: 0,
     };
     session.send(ToSplayd::Nodes(nodes)).await;
     session.send(ToSplayd::Load(JobRef { job: "j2".into() })).await;

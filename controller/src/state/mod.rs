@@ -315,6 +315,8 @@ pub struct SharedNodeList {
     pub list_size: u32,
     /// Some nodes run on splayds that send no proofs.
     pub unproven: bool,
+    /// Some nodes run on splayds that can only receive a layer's message as one datagram.
+    pub whole: bool,
 }
 
 /// Changes to store.

@@ -43,6 +43,8 @@ pub struct FakeController {
     pub address: &'static str,
     /// See [`JobNodes::unproven`].
     pub unproven: u8,
+    /// See [`JobNodes::whole`].
+    pub whole: u8,
     /// True if it acknowledges reports.
     pub acknowledges: bool,
     /// Files of jobs besides their programs, each as one part.
@@ -82,6 +84,7 @@ impl FakeController {
             ahead_us: 0,
             address: "127.0.0.1",
             unproven: 0,
+            whole: 0,
             acknowledges: true,
             more_files: Vec::new(),
         }
@@ -279,6 +282,7 @@ impl FakeController {
             list_type: ListType::Head,
             list_size: 0,
             unproven: self.unproven,
+            whole: self.whole,
         };
         session.send(ToSplayd::Nodes(nodes)).await;
         session.send(ToSplayd::Load(JobRef { job: job.job.clone() })).await;

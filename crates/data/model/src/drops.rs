@@ -6,7 +6,7 @@ pub enum DropCause {
     Loss,
     /// A link's queue was full.
     Queue,
-    /// The same for a TCP segment. All other causes count datagrams.
+    /// The same for a TCP segment, or a part of a layer's large message. All other causes count datagrams.
     TcpQueue,
     SendBuffer,
     ReceiveBuffer,
@@ -28,6 +28,11 @@ impl DropCause {
         DropCause::Nat,
         DropCause::Unreachable,
     ];
+
+    /// The cause for a datagram that has found a link's queue full.
+    pub fn of_full_queue(datagram: &[u8]) -> DropCause {
+        if crate::transfer::is_marked(datagram) { DropCause::TcpQueue } else { DropCause::Queue }
+    }
 
     pub fn name(self) -> &'static str {
         match self {
@@ -60,8 +65,8 @@ impl DropCause {
                  topology sets it"
             }
             DropCause::TcpQueue => {
-                "a link's queue overflowed, so TCP had to retransmit (see drops.csv); set its length with --queue, unless the \
-                 topology sets it"
+                "a link's queue overflowed, so TCP or a layer had to retransmit (see drops.csv); set its length with --queue, \
+                 unless the topology sets it"
             }
             DropCause::SendBuffer => {
                 "a socket's send backlog overflowed and dropped datagrams (see drops.csv); send no faster than the real \

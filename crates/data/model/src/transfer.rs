@@ -5,8 +5,16 @@
 /// Begins neither a MessagePack value nor a bencoded one.
 const MARK: u8 = 0xc1;
 const PARTS: u8 = 0;
-const POLL: u8 = 1;
-const RECEIPT: u8 = 2;
+const PROBE: u8 = 1;
+const OLD_RECEIPT: u8 = 2;
+const RECEIPT: u8 = 3;
+const FOLLOWED_PART: u8 = 4;
+
+/// Stands for a probe's number in a receipt that answers none.
+const NO_PROBE: u32 = u32::MAX;
+
+/// The bit of a transfer's number that asks for receipts as its parts arrive. Releases 0.6 and 0.7 neither set nor heed it.
+pub const WANTS_RECEIPTS: u64 = 1 << 63;
 
 /// With its header, a part fits into an Ethernet frame, over IPv6 too.
 pub const PART_BYTES: usize = 1380;
@@ -14,10 +22,10 @@ pub const PART_BYTES: usize = 1380;
 /// Describes the payload of a transfer. Every datagram from the sender repeats it, because any of them can be the first to arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Header<'a> {
-    /// A hash of the message, or of the call's key.
+    /// A hash of the call's key, or 0 for a message.
     pub digest: u64,
     pub total_bytes: u32,
-    /// The payload was first sent as an ordinary datagram.
+    /// Release 0.6 or 0.7 has first sent the payload as an ordinary datagram.
     pub was_sent_whole: bool,
     /// The message's kind or the call's layer. It's empty for a reply.
     pub label: &'a str,
@@ -32,11 +40,51 @@ impl Header<'_> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Body<'a> {
     /// Consecutive parts, which are numbered from 0.
-    Parts { header: Header<'a>, first: u32, bytes: &'a [u8] },
+    Parts {
+        header: Header<'a>,
+        first: u32,
+        bytes: &'a [u8],
+        /// The next part has left too, and they can share a receipt.
+        is_followed: bool,
+    },
     /// Asks for a receipt.
-    Poll { header: Header<'a>, number: u32 },
-    /// Bit `i` of `arrived` is set if the receiver has the part `first_missing + i`.
-    Receipt { poll: u32, first_missing: u32, arrived: &'a [u8] },
+    Probe {
+        header: Header<'a>,
+        number: u32,
+    },
+    Receipt(Receipt<'a>),
+}
+
+/// Says which parts of a transfer have arrived.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Receipt<'a> {
+    /// The probe that it answers.
+    pub probe: Option<u32>,
+    /// Bit `i` is set if the transfer `i + 1` before this one has finished, which makes up for lost receipts. `None` in the form of
+    /// releases 0.6 and 0.7.
+    pub finished: Option<u8>,
+    /// All parts before this one have arrived.
+    pub first_missing: u32,
+    /// Bit `i` is set if the part `first_missing + i` has arrived.
+    pub arrived: &'a [u8],
+}
+
+impl Receipt<'_> {
+    /// That of a finished transfer.
+    pub const COMPLETE: Receipt<'static> =
+        Receipt { probe: None, finished: None, first_missing: u32::MAX, arrived: &[] };
+
+    #[inline]
+    pub fn has(&self, part: u32) -> bool {
+        let is_set = |i: u32| self.arrived.get(i as usize / 8).is_some_and(|byte| byte & (1 << (i % 8)) != 0);
+        part.checked_sub(self.first_missing).is_none_or(is_set)
+    }
+
+    /// The first part that it says nothing about.
+    #[inline]
+    pub fn end(&self) -> u32 {
+        self.first_missing.saturating_add(8 * self.arrived.len() as u32)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,6 +93,13 @@ pub struct Datagram<'a> {
     pub body: Body<'a>,
 }
 
+/// Whether a datagram belongs to a transfer.
+#[inline]
+pub fn is_marked(bytes: &[u8]) -> bool {
+    bytes.first() == Some(&MARK)
+}
+
+#[inline]
 fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
     rest.split_off(..N)?.try_into().ok()
 }
@@ -60,12 +115,12 @@ impl<'a> Datagram<'a> {
     fn read_fields(form: u8, mut rest: &'a [u8]) -> Option<Self> {
         let transfer = u64::from_be_bytes(take(&mut rest)?);
         let number = u32::from_be_bytes(take(&mut rest)?);
-        if form == RECEIPT {
-            let first_missing = u32::from_be_bytes(take(&mut rest)?);
-            return Some(Datagram {
-                transfer,
-                body: Body::Receipt { poll: number, first_missing, arrived: rest },
-            });
+        if form == RECEIPT || form == OLD_RECEIPT {
+            let (probe, first_missing) =
+                ((number != NO_PROBE).then_some(number), u32::from_be_bytes(take(&mut rest)?));
+            let finished = if form == RECEIPT { Some(*rest.split_off_first()?) } else { None };
+            let receipt = Receipt { probe, finished, first_missing, arrived: rest };
+            return Some(Datagram { transfer, body: Body::Receipt(receipt) });
         }
         let digest = u64::from_be_bytes(take(&mut rest)?);
         let total_bytes = u32::from_be_bytes(take(&mut rest)?);
@@ -73,8 +128,10 @@ impl<'a> Datagram<'a> {
         let label = str::from_utf8(rest.split_off(..usize::from(label_bytes))?).ok()?;
         let header = Header { digest, total_bytes, was_sent_whole: whole != 0, label };
         let body = match form {
-            PARTS => Body::Parts { header, first: number, bytes: rest },
-            POLL => Body::Poll { header, number },
+            PARTS | FOLLOWED_PART => {
+                Body::Parts { header, first: number, bytes: rest, is_followed: form != PARTS }
+            }
+            PROBE => Body::Probe { header, number },
             _ => return None,
         };
         Some(Datagram { transfer, body })
@@ -82,24 +139,31 @@ impl<'a> Datagram<'a> {
 
     pub fn header(&self) -> Option<Header<'a>> {
         match self.body {
-            Body::Parts { header, .. } | Body::Poll { header, .. } => Some(header),
-            Body::Receipt { .. } => None,
+            Body::Parts { header, .. } | Body::Probe { header, .. } => Some(header),
+            Body::Receipt(_) => None,
         }
     }
 
     pub fn encode(&self) -> Vec<u8> {
         let (form, number, tail) = match self.body {
-            Body::Parts { first, bytes, .. } => (PARTS, first, bytes),
-            Body::Poll { number, .. } => (POLL, number, &[][..]),
-            Body::Receipt { poll, arrived, .. } => (RECEIPT, poll, arrived),
+            Body::Parts { first, bytes, is_followed, .. } => {
+                (if is_followed { FOLLOWED_PART } else { PARTS }, first, bytes)
+            }
+            Body::Probe { number, .. } => (PROBE, number, &[][..]),
+            Body::Receipt(Receipt { probe, finished, arrived, .. }) => {
+                (if finished.is_some() { RECEIPT } else { OLD_RECEIPT }, probe.unwrap_or(NO_PROBE), arrived)
+            }
         };
         let mut out = Vec::with_capacity(64 + tail.len());
         out.extend([MARK, form]);
         out.extend(self.transfer.to_be_bytes());
         out.extend(number.to_be_bytes());
         match self.body {
-            Body::Receipt { first_missing, .. } => out.extend(first_missing.to_be_bytes()),
-            Body::Parts { header, .. } | Body::Poll { header, .. } => {
+            Body::Receipt(receipt) => {
+                out.extend(receipt.first_missing.to_be_bytes());
+                out.extend(receipt.finished);
+            }
+            Body::Parts { header, .. } | Body::Probe { header, .. } => {
                 out.extend(header.digest.to_be_bytes());
                 out.extend(header.total_bytes.to_be_bytes());
                 out.extend([u8::from(header.was_sent_whole), header.label.len() as u8]);
@@ -118,19 +182,29 @@ mod tests {
     #[test]
     fn the_layout_is_fixed_and_a_cut_header_is_rejected() {
         let header = Header { digest: 3, total_bytes: 4, was_sent_whole: true, label: "k" };
-        let golden: [(Body, &[u8], usize); 3] = [
+        let golden: [(Body, &[u8], usize); 5] = [
             (
-                Body::Parts { header, first: 2, bytes: b"xy" },
+                Body::Parts { header, first: 2, bytes: b"xy", is_followed: true },
+                b"\xc1\x04\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\x04\x01\x01kxy",
+                2,
+            ),
+            (
+                Body::Receipt(Receipt { probe: None, finished: Some(5), first_missing: 8, arrived: &[] }),
+                b"\xc1\x03\0\0\0\0\0\0\0\x01\xff\xff\xff\xff\0\0\0\x08\x05",
+                0,
+            ),
+            (
+                Body::Parts { header, first: 2, bytes: b"xy", is_followed: false },
                 b"\xc1\0\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\x04\x01\x01kxy",
                 2,
             ),
             (
-                Body::Poll { header, number: 2 },
+                Body::Probe { header, number: 2 },
                 b"\xc1\x01\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\x04\x01\x01k",
                 0,
             ),
             (
-                Body::Receipt { poll: 2, first_missing: 5, arrived: &[6] },
+                Body::Receipt(Receipt { probe: Some(2), finished: None, first_missing: 5, arrived: &[6] }),
                 b"\xc1\x02\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\x05\x06",
                 1,
             ),

@@ -27,6 +27,7 @@ fn orders_are_golden() {
         list_type: ListType::Random,
         list_size: 0,
         unproven: 0,
+        whole: 0,
     });
     assert_eq!(
         text(&nodes),

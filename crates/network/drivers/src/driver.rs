@@ -14,10 +14,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use splay_model::drops::Drops;
+pub use splay_tcp_model::Nanos;
 pub use splay_tcp_model::byte_queue::ByteQueue;
 pub use splay_tcp_model::packet_size::datagram_size;
 pub use splay_tcp_model::shared_bytes::{Copies, SharedBytes};
-pub use splay_tcp_model::tcp::{HEADER_BYTES, SEGMENT_BYTES};
+pub use splay_tcp_model::tcp::{HEADER_BYTES, SEGMENT_BYTES, Window};
 
 use crate::disk::SimulatedDisk;
 pub use trigger::Trigger;

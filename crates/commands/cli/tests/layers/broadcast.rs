@@ -1,6 +1,6 @@
 //! Tests the broadcast protocols and their bench.
 
-use super::splay;
+use super::{says, splay};
 use crate::support::Workspace;
 
 const PROTOCOLS: [&str; 4] = ["rumor", "plumtree", "gossipsub", "scribe"];
@@ -64,13 +64,14 @@ fn the_bench_rejects_each_planted_bug_for_its_reason() {
     }
 }
 
-/// Three copies take one hop, and two of them are redundant. Headers are below 0.2 % of this size.
+/// Three copies take one hop, and two of them are redundant. Headers are below 0.2 % of the larger size, which takes several round trips.
 #[test]
 fn the_metrics_equal_a_count_by_hand() {
-    let outcome = splay(&bench(), "sim app.lua -n 5 --latency 30ms -- direct.copies=3 size=60000").ended(0);
-    let verdict =
-        "broadcast correct: 5 nodes, 10 messages, reliability 100.0 %, delay 30 ms, redundancy 2.00";
-    assert_eq!(outcome.lines(), [verdict]);
+    for (size, metric) in
+        [(100, "10 messages, reliability 100.0 %, delay 30 ms,"), (60000, "redundancy 2.00")]
+    {
+        says(&bench(), &format!("sim app.lua -n 5 --latency 30ms -- direct.copies=3 size={size}"), 0, metric);
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod broadcast;
 mod commands;
 mod grid;
 mod hardships;
+mod like_tcp;
 mod log;
 mod mechanism;
 mod members;

@@ -37,7 +37,8 @@ fn every_size_arrives_exactly_once_on_any_network() {
         ("--loss=1%", ""),
         ("--loss=10% --sandbox", ""),
         ("--loss=10% --latency=500ms", ""),
-        ("--bandwidth=1Mbps --queueing=fifo", ""),
+        // A full queue takes 12 s.
+        ("--bandwidth=1Mbps --queueing=fifo -- timeout=30", ""),
         ("--bandwidth=1Mbps --loss=10%", ""),
         ("--latency=uniform(10ms,200ms)", ""),
         ("--loss=3%", "at 0s reorder 30% by 1s"),
@@ -119,9 +120,13 @@ fn large_messages_do_not_flood_an_idle_path() {
         let seconds = |command: &str| -> f64 {
             splay(&workspace, command).ended(0).lines()[0].parse().expect("a time")
         };
-        let (over_tcp, paced) = (seconds(&format!("{command} links")), seconds(&command));
-        assert!(paced < 2.0 * over_tcp, "{command}: {paced} s, and {over_tcp} s over TCP");
-        assert!(!workspace.result("traffic.csv").contains("repair"), "{command}");
+        let (over_tcp, in_parts) = (seconds(&format!("{command} links")), seconds(&command));
+        assert!(in_parts < 2.0 * over_tcp, "{command}: {in_parts} s, and {over_tcp} s over TCP");
+        // Slow start can overshoot, as it does for TCP.
+        let traffic = workspace.result("traffic.csv");
+        let repairs = traffic.lines().filter_map(|row| row.split_once("(repair),")?.1.split_once(','));
+        let repaired: u32 = repairs.map(|(_, bytes)| bytes.parse::<u32>().expect("bytes")).sum();
+        assert!(repaired < bytes * count / 100, "{command}: {traffic}");
     }
 }
 
@@ -129,8 +134,10 @@ fn large_messages_do_not_flood_an_idle_path() {
 fn large_messages_adapt_to_a_short_queue() {
     let command = "sim app.lua -n2 --for=1m --bandwidth=100Mbps --latency=40ms --queue=20 -- 8e6 1";
     let workspace = Workspace::with(COPY);
-    let seconds: f64 = splay(&workspace, command).ended(0).lines()[0].parse().expect("a time");
-    assert!(seconds < 3.0 && workspace.result("traffic.csv").contains("repair"), "{seconds}");
+    let [over_tcp, in_parts] = [&format!("{command} links"), command]
+        .map(|command| splay(&workspace, command).ended(0).lines()[0].parse::<f64>().expect("a time"));
+    assert!(workspace.result("traffic.csv").contains("repair"));
+    assert!(in_parts < 2.0 * over_tcp, "{in_parts} s, and {over_tcp} s over TCP");
 }
 
 #[test]
@@ -181,4 +188,103 @@ fn a_private_job_drops_no_message_that_only_its_proof_makes_too_large() {
             .ended(0);
     assert_eq!(payloads(&outcome, "got "), ["65480"; 2], "{outcome:#?}");
     assert!(!outcome.out.contains("dropped"), "{outcome:#?}");
+}
+
+#[test]
+fn transfers_work_in_both_directions_with_an_earlier_release() {
+    let outcome = splay(
+        &Workspace::with(include_str!("earlier_release.lua")),
+        "sim app.lua -n2 --for=3s --latency=10ms",
+    );
+    assert_eq!(outcome.ended(0).lines(), ["got 3000", "confirmed", "complete"]);
+}
+
+/// Node 1 sends 100 kB of each of two kinds every half second for a minute. Node 2 prints when each `data` was sent, and its delay.
+const STREAMS: &str = "require 'splay.base'
+    local self = require('splay.layer').new 'two'
+    function self.on.other() end
+    function self.on.data(_, at) print(at - job.started, misc.time() - at) end
+    events.run(function()
+      for _ = 1, job.position == 1 and 120 or 0 do
+        for _, kind in ipairs { 'other', 'data' } do self.send(job.nodes[2], kind, misc.time(), ('x'):rep(1e5)) end
+        events.sleep(0.5)
+      end
+    end)";
+
+fn times_and_delays(options: &str, faults: &str) -> Vec<(f64, f64)> {
+    let workspace = Workspace::with(STREAMS);
+    workspace.write("f", faults);
+    let outcome =
+        splay(&workspace, &format!("sim app.lua -n2 --for=20m --seed=1 --faults=f {options}")).ended(0);
+    let parse =
+        |line: &str| line.split_once('\t').and_then(|(at, delay)| at.parse().ok().zip(delay.parse().ok()));
+    outcome.lines().iter().map(|line| parse(line).expect("two numbers")).collect()
+}
+
+#[test]
+fn a_fault_that_drops_one_kind_does_not_hold_up_another() {
+    let arrivals = times_and_delays("--latency=20ms --bandwidth=20Mbps", "at 0s loss 100% only two.other");
+    assert!(arrivals.len() == 120 && arrivals[10..].iter().all(|(_, delay)| *delay < 0.2), "{arrivals:?}");
+}
+
+#[test]
+fn messages_sent_into_a_long_partition_are_lost() {
+    let arrivals = times_and_delays("--latency=20ms", "from 10s to 30s partition {1} from rest");
+    let sent_in = |from: f64, to: f64| arrivals.iter().filter(|(at, _)| (from..to).contains(at)).count();
+    assert_eq!([sent_in(0.0, 9.9), sent_in(9.9, 25.0), sent_in(29.9, 60.0)], [20, 0, 60], "{arrivals:?}");
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn megabytes_arrive_at_heavy_loss() {
+    for fault in ["at 0s loss 10%", "at 0s loss 10% in bursts of 4"] {
+        let workspace = Workspace::with(include_str!("like_tcp.lua"));
+        workspace.write("f", fault);
+        for latency in ["1ms", "20ms", "1.5s"] {
+            let command =
+                format!("sim app.lua -n40 --for=5h --seed=1 --faults=f --latency={latency} -- bytes=1e6");
+            assert_eq!(splay(&workspace, &command).ended(0).lines().len(), 20, "{fault}, {latency}");
+        }
+    }
+}
+
+#[test]
+fn traces_show_the_contents_of_a_message_in_parts() {
+    let workspace = Workspace::with(COPY);
+    splay(&workspace, "sim app.lua -n2 --for=1s --record=r -- 3000 1").ended(0);
+    says(&workspace, "replay r --list", 0, "copy.data, part 3 of 3");
+    let stepped = Outcome::of(workspace.splay(&[
+        "replay",
+        "r",
+        "--until=0s",
+        "--instance=2",
+        "-e",
+        ":next",
+        "-e",
+        ":next",
+    ]))
+    .ended(0)
+    .out;
+    assert!(stepped.contains("copy.data(1, \"xxx"), "{stepped}");
+}
+
+#[test]
+fn a_last_message_that_fits_a_datagram_leaves_before_its_sender() {
+    for ending in ["events.exit()", "self:stop()"] {
+        let workspace = Workspace::with(&format!(
+            "require 'splay.base'
+            local self = require('splay.layer').new 'last'
+            function self.on.words(_, text) print(#text) end
+            events.run(function()
+              if job.position == 2 then return end
+              for _, bytes in ipairs {{ 60000, 70000, 50000 }} do self.send(job.nodes[2], 'words', ('x'):rep(bytes)) end
+              {ending}
+            end)"
+        ));
+        let outcome = splay(&workspace, "sim app.lua -n2 --for=1m").ended(0);
+        assert!(
+            outcome.lines() == ["60000", "50000"] && outcome.err.contains("1 last.words"),
+            "{outcome:#?}"
+        );
+    }
 }

@@ -303,6 +303,9 @@ pub struct JobNodes {
     /// 1: some nodes run on splayds without [`super::SplaydInfo::proofs`], so a call without a proof can be the job's own.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub unproven: u8,
+    /// 1: some nodes run on splayds of release 0.5.0 or earlier, which can only receive a layer's message as one datagram.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub whole: u8,
 }
 
 /// The live nodes of a job. Each message has all of them and replaces the one before.

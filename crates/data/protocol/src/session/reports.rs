@@ -146,6 +146,15 @@ pub struct SplaydInfo {
     pub ephemeral: u8,
 }
 
+impl SplaydInfo {
+    /// Whether it has release 0.5 or an earlier one, whose layers can't send or receive a message in parts.
+    pub fn predates_transfers(&self) -> bool {
+        let minor =
+            self.version.strip_prefix("0.").and_then(|rest| rest.split('.').next()?.parse::<u32>().ok());
+        minor.is_some_and(|minor| minor <= 5)
+    }
+}
+
 /// A job on a splayd.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostedJob {

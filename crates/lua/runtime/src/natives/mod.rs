@@ -48,6 +48,7 @@ pub(crate) const BUILTINS: Builtins = Builtins {
     report_seed: lists::report_seed,
     warn_of_polling: job::warn_of_polling,
     close_marks: measure::close_marks,
+    flush_transfers: transfer::flush,
     close_sockets: socket::dropped::close_remaining_sockets,
     push_arguments: base::push_arguments,
     push_job: job::push,

@@ -26,6 +26,8 @@ pub(crate) struct Builtins {
     pub warn_of_polling: fn(&Ctx),
     /// Ends the measured periods of a program that has ended by itself.
     pub close_marks: fn(&Ctx),
+    /// Sends what is left of such a program's last messages.
+    pub flush_transfers: fn(&Ctx),
     /// Closes the socket objects of a program that has ended, in the same order in every kind of Lua state.
     pub close_sockets: fn(&Ctx),
     /// Pushes the table `arg`.

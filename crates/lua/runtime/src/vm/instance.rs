@@ -305,6 +305,7 @@ impl Instance {
         cx.abandon_work(true);
         if matches!(reason, EndReason::Finished | EndReason::Exit(_)) {
             (BUILTINS.close_marks)(cx);
+            (BUILTINS.flush_transfers)(cx);
         }
         if reason == EndReason::Stopped {
             (BUILTINS.warn_of_polling)(cx);

@@ -9,6 +9,7 @@ use splay_runtime::codec::llenc::{self, Parsed};
 
 use crate::dissect::message::OneWayMessage;
 use crate::dissect::payload::{show_value, whole_payload};
+use crate::dissect::transfers::Payloads;
 use crate::observer::{ConnectionId, Packet};
 
 /// Calls whose answers are still recognised, at least.
@@ -35,7 +36,7 @@ pub enum Meaning<'a> {
     LinkEnd(&'static str),
     /// Parts of a layer's large payload, with the number of the first one.
     Parts(Header<'a>, u32),
-    /// A poll or a receipt for such parts.
+    /// A probe or a receipt for such parts.
     Transfer(&'static str),
 }
 
@@ -95,6 +96,7 @@ pub struct Calls {
     recent: FxHashMap<CallKey, Call>,
     older: FxHashMap<CallKey, Call>,
     count: u32,
+    payloads: Payloads,
 }
 
 impl Calls {
@@ -112,8 +114,8 @@ impl Calls {
         if let Some(datagram) = Datagram::read(bytes).filter(|_| connection.is_none()) {
             return Some(match datagram.body {
                 Body::Parts { header, first, .. } => Meaning::Parts(header, first),
-                Body::Poll { .. } => Meaning::Transfer("poll"),
-                Body::Receipt { .. } => Meaning::Transfer("receipt"),
+                Body::Probe { .. } => Meaning::Transfer("probe"),
+                Body::Receipt(_) => Meaning::Transfer("receipt"),
             });
         }
         match bytes {
@@ -164,6 +166,11 @@ impl Calls {
 
     /// Describes any packet.
     pub fn content(&mut self, packet: &Packet<'_>) -> Content {
+        if packet.connection.is_none()
+            && let Some(bytes) = &self.payloads.complete(packet.bytes)
+        {
+            return self.first_content(&Packet { bytes, ..*packet });
+        }
         let (mut content, mut rest) = (self.first_content(packet), packet.bytes);
         while content.call.is_some()
             && packet.connection.is_some()

@@ -4,3 +4,4 @@ pub mod calls;
 mod message;
 pub mod payload;
 pub mod points;
+mod transfers;

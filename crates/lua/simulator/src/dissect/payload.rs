@@ -6,6 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use splay_runtime::codec::benc::{Items, Reader, Value, read_node, skip};
 
 use crate::dissect::message::OneWayMessage;
+use crate::dissect::transfers;
 
 /// Longer payloads are cut.
 const SHOWN_BYTES: usize = 300;
@@ -20,7 +21,7 @@ pub fn whole_payload(bytes: &[u8]) -> String {
     if let Some(message) = OneWayMessage::read(bytes) {
         return message.to_string();
     }
-    let decoded = decoded(bytes).or_else(|| {
+    let decoded = transfers::describe(bytes).or_else(|| decoded(bytes)).or_else(|| {
         let end = bytes.iter().position(|&byte| byte == b'\n')?;
         let length: usize = std::str::from_utf8(&bytes[..end]).ok()?.parse().ok()?;
         let block = bytes[end + 1..].get(..length)?;

@@ -33,9 +33,10 @@ impl Network {
     pub(super) fn send_over_links(&mut self, hosts @ (here, there): (Owner, Owner), datagram: Datagram) {
         let Some(model) = &mut self.model else { return };
         let (route, bytes) = (model.route(&mut self.links, hosts, 0), datagram_size(datagram.bytes.len()));
+        let flow = Flow::of_datagram(here.0, there.0, &datagram.bytes);
         let parcel =
             Parcel { hosts, is_faulted: false, cargo: Cargo::Datagram(Box::new((self.now, datagram))) };
-        self.links.send(self.now, route, Flow::of_datagrams(here.0, there.0), bytes, parcel);
+        self.links.send(self.now, route, flow, bytes, parcel);
     }
 
     /// Moves packets through the links, up to the time `until` or until one of them leaves.
@@ -78,7 +79,7 @@ impl Network {
                 match outcome {
                     Outcome::Arrived => self.handle(Event::Datagram(datagram)),
                     Outcome::Lost => self.count_drop(DropCause::Loss),
-                    Outcome::Overflowed => self.count_drop(DropCause::Queue),
+                    Outcome::Overflowed => self.count_drop(DropCause::of_full_queue(&datagram.bytes)),
                 }
             }
         }

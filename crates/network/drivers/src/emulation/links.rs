@@ -186,9 +186,9 @@ impl SharedLinks {
         }
         let flow = match &cargo {
             Cargo::Segment(..) => Flow::of_connection(Arc::as_ptr(&tag.socket).addr() as u64),
-            Cargo::Datagram(_, peer, _) => {
+            Cargo::Datagram(_, peer, payload) => {
                 let known = |position| if position == 0 { number_of_stranger(peer) } else { position };
-                Flow::of_datagrams(known(way.ends.0), known(way.ends.1))
+                Flow::of_datagram(known(way.ends.0), known(way.ends.1), payload)
             }
         };
         self.mailboxes[tag.worker].expected += 1;
@@ -249,7 +249,9 @@ impl EmulatedDriver {
             let Some(Exit { at, outcome, payload: Parcel { tag, cargo, .. }, .. }) = exit else { break };
             match (outcome, &cargo) {
                 (Outcome::Overflowed, Cargo::Segment(..)) => self.drops.add(DropCause::TcpQueue, 1),
-                (Outcome::Overflowed, Cargo::Datagram(..)) => self.drops.add(DropCause::Queue, 1),
+                (Outcome::Overflowed, Cargo::Datagram(.., bytes)) => {
+                    self.drops.add(DropCause::of_full_queue(bytes), 1)
+                }
                 (Outcome::Lost, Cargo::Datagram(..)) => self.drops.add(DropCause::Loss, 1),
                 _ => {}
             }

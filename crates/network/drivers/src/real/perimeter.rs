@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::ops::RangeInclusive;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
@@ -54,6 +55,7 @@ pub struct Perimeter {
     machine_ports: RangeInclusive<u16>,
     ephemeral_ports: Option<RangeInclusive<u16>>,
     members: RwLock<Members>,
+    keeps_datagrams_whole: AtomicBool,
 }
 
 impl std::fmt::Debug for Perimeter {
@@ -128,6 +130,7 @@ impl Perimeter {
             ephemeral_ports: replace_ephemeral(&config),
             machine_ports: config.machine_ports,
             members: RwLock::default(),
+            keeps_datagrams_whole: AtomicBool::new(false),
         }
     }
 
@@ -230,6 +233,15 @@ impl Perimeter {
             self.mac(host, port).is_some_and(|mac| mac.verify_truncated_left(proof).is_ok())
         };
         proof.len() == PROOF_BYTES && self.members().own_hosts.iter().any(is_for)
+    }
+
+    /// Whether some members can't put a layer's message together from parts.
+    pub fn keeps_datagrams_whole(&self) -> bool {
+        self.keeps_datagrams_whole.load(Ordering::Relaxed)
+    }
+
+    pub fn keep_datagrams_whole(&self, is_needed: bool) {
+        self.keeps_datagrams_whole.store(is_needed, Ordering::Relaxed);
     }
 
     /// Whether a caller without a proof can be a member.

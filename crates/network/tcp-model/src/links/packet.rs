@@ -1,6 +1,7 @@
 //! A packet in the limited links, and the fragments in which it travels.
 
 use splay_model::queues::{DEFAULT_DATAGRAMS, DEFAULT_SEGMENTS};
+use splay_model::transfer;
 
 use super::Route;
 use crate::Nanos;
@@ -13,6 +14,14 @@ impl Flow {
     /// All datagrams from one node to another.
     pub fn of_datagrams(from: u32, to: u32) -> Flow {
         Flow((u64::from(from) << 32 | u64::from(to)) << 1)
+    }
+
+    /// The flow of one of those datagrams. The parts of a layer's large messages have congestion control, so they queue as a
+    /// connection does.
+    #[inline]
+    pub fn of_datagram(from: u32, to: u32, payload: &[u8]) -> Flow {
+        let flow = Flow::of_datagrams(from, to);
+        if transfer::is_marked(payload) { Flow(flow.0 | 1 << 63 | 1) } else { flow }
     }
 
     /// The segments of a connection. Its two directions never use the same link.

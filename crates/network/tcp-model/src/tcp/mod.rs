@@ -45,6 +45,8 @@ mod scoreboard;
 mod segment;
 mod sender;
 mod slow_start;
+mod usage;
+mod window;
 mod wire;
 
 use std::num::NonZeroU64;
@@ -55,6 +57,7 @@ use splay_model::seed::SplitMix64;
 
 pub use connection::Connection;
 pub use remote::MalformedFrame;
+pub use window::Window;
 
 use crate::Nanos;
 use crate::packet_size::MTU_BYTES;

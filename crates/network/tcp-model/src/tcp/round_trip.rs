@@ -19,7 +19,7 @@ pub(super) struct RoundTrip {
     pub(super) latest: Nanos,
     pub(super) least: Nanos,
     pub(super) smoothed: Nanos,
-    deviation: Nanos,
+    pub(super) deviation: Nanos,
     /// Follows four times the deviation: upwards at once, downwards by a quarter in each round trip.
     margin: Nanos,
     lowered_at: Nanos,

@@ -8,6 +8,7 @@ use super::round_trip::{MIN_MARGIN, RoundTrip, back_off};
 use super::scoreboard::Scoreboard;
 use super::segment::{Acknowledgement, Part};
 use super::slow_start::Round;
+use super::usage::Usage;
 use super::{Config, MILLISECOND, Nanos, Options};
 
 /// Greatest send buffer that grows by itself: the default of `net.ipv4.tcp_wmem`.
@@ -17,7 +18,7 @@ const MAX_BUFFER_BYTES: usize = 4 << 20;
 const BLOCK_OVERHEAD_BYTES: (usize, usize) = (640, 256);
 
 /// Margin of the probe timeout while several segments are in flight.
-const PROBE_MARGIN: Nanos = 2 * MILLISECOND;
+pub(super) const PROBE_MARGIN: Nanos = 2 * MILLISECOND;
 
 #[derive(Debug)]
 enum Phase {
@@ -32,18 +33,6 @@ enum Phase {
     Timeout {
         before: Option<Box<Cubic>>,
     },
-}
-
-/// The program's use of the congestion window.
-#[derive(Debug, Default)]
-struct Usage {
-    /// The next two fields describe the round trip that ends when this offset is acknowledged.
-    until: u64,
-    was_full: bool,
-    most_in_flight: u32,
-    /// Time at which the window was last full or lowered, and the most segments in flight since.
-    checked_at: Nanos,
-    most_since_check: u32,
 }
 
 #[derive(Debug, Default)]
@@ -114,7 +103,7 @@ impl Sender {
     /// Begins after a handshake in which this end has sent `attempts` packets.
     pub(super) fn open(&mut self, now: Nanos, acknowledgement: &Acknowledgement, attempts: u32) {
         self.round_trip = RoundTrip::new(now, now - acknowledgement.echo);
-        (self.last_sent_at, self.usage.checked_at) = (now, now);
+        (self.last_sent_at, self.usage) = (now, Usage::new(now));
         if attempts > 2 {
             self.congestion.set_window(1);
         }
@@ -256,8 +245,7 @@ impl Sender {
                 self.congestion.end_slow_start();
             }
         }
-        let will_be_full = self.congestion.is_in_slow_start() && window < 2 * self.usage.most_in_flight;
-        if self.usage.was_full || will_be_full {
+        if self.usage.fills(&self.congestion) {
             self.congestion.grow(now, arrived, self.round_trip.least);
             self.largest_congestion_window = self.largest_congestion_window.max(self.congestion.window());
         }
@@ -329,26 +317,13 @@ impl Sender {
         Part { start, length, is_last, number: self.scoreboard.add(now, offsets) }
     }
 
-    /// A window grows only while the program fills it, and decays while it does not.
     #[inline]
     fn record_usage(&mut self, now: Nanos, is_full: bool) {
-        let (usage, in_flight) = (&mut self.usage, self.scoreboard.in_flight());
-        if is_full
-            || self.acknowledged >= usage.until
-            || (!usage.was_full && in_flight > usage.most_in_flight)
+        self.usage.record(self.acknowledged..self.next, self.scoreboard.in_flight(), is_full);
+        if let Some(segments) = self.usage.check(now, &self.congestion, self.round_trip.timeout())
+            && matches!(self.phase, Phase::Normal)
         {
-            (usage.until, usage.was_full, usage.most_in_flight) = (self.next, is_full, in_flight);
-        }
-        usage.most_since_check = usage.most_since_check.max(in_flight);
-        let window = self.congestion.window();
-        let is_used =
-            usage.was_full || (self.congestion.is_in_slow_start() && window < 2 * usage.most_in_flight);
-        let is_stale = now - usage.checked_at >= self.round_trip.timeout();
-        if !is_used && is_stale && matches!(self.phase, Phase::Normal) {
-            self.congestion.decay((window + usage.most_since_check.max(INITIAL_WINDOW)) / 2);
-        }
-        if is_used || is_stale {
-            (usage.checked_at, usage.most_since_check) = (now, 0);
+            self.congestion.decay(segments);
         }
     }
 

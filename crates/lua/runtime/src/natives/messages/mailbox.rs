@@ -38,6 +38,7 @@ impl Mailbox {
     }
 
     pub(super) fn close(&self, cx: &Ctx) {
+        transfer::flush_messages(cx);
         if self.is_serving.take() {
             cx.end_activity();
         }

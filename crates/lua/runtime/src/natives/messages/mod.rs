@@ -64,7 +64,7 @@ pub const MODULE: NativeModule = NativeModule {
 };
 
 /// Largest payload of a datagram over IPv4.
-const MAX_DATAGRAM_BYTES: usize = 65_507;
+pub(super) const MAX_DATAGRAM_BYTES: usize = 65_507;
 
 /// Shortest period in seconds. Without one, virtual time could stand still.
 const MIN_PERIOD_SECONDS: f64 = 1e-6;

@@ -136,7 +136,7 @@ pub trait Carrier: 'static {
     /// `outgoing.retransmit_at` has passed.
     fn retransmit(&self, _cx: &Ctx, _outgoing: &mut Outgoing) {}
     /// A time after the start of the call from which its timeout counts instead.
-    fn progressed_at(&self, _cx: &Ctx, _outgoing: &mut Outgoing) -> Option<Duration> {
+    fn progressed_at(&self, _cx: &Ctx, _outgoing: &Outgoing) -> Option<Duration> {
         None
     }
     /// The call is over for its caller.

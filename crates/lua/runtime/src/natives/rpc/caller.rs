@@ -23,7 +23,7 @@ pub(super) enum Origin {
 }
 
 #[inline]
-fn perimeter(cx: &Ctx) -> Option<&Perimeter> {
+pub(in crate::natives) fn perimeter(cx: &Ctx) -> Option<&Perimeter> {
     match cx.limited.get().then(|| cx.mode())? {
         InstanceMode::Sandboxed(sandbox) => sandbox.perimeter.as_deref(),
         _ => None,

@@ -1,25 +1,27 @@
 //! `splay.layer_calls_core`: the calls of layers. They are urpc calls whose requests and replies can be [transfers](transfer).
 //!
-//! A payload within urpc's own limit first travels as one datagram, and only its retransmission is split into parts. A larger one
-//! can take much longer than a round trip, so the call's timeout starts again whenever the transfer makes progress.
+//! A transfer can take much longer than a round trip, so the call's timeout starts again whenever it makes progress.
 //!
 //! At 10% loss, urpc's three or four copies all fail in one of a few hundred calls, and a ring then takes live nodes for dead. More
 //! copies would worsen congestion, so a node only sends them while it has evidence of loss: a lost part, or a request whose first
 //! copy never came.
 
+use std::cell::OnceCell;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::time::Duration;
 
+use splay_drivers::driver::Nanos;
 use splay_model::message_kind;
 
 use super::call::{Outgoing, make_for};
 use super::caller::add_proof;
 use super::link;
 use super::reply::Style;
-use super::urpc::{MAX_BYTES, Urpc};
+use super::urpc::Urpc;
 use crate::native;
 use crate::natives::function_table;
-use crate::natives::transfer::{self, Order, Route, Start};
+use crate::natives::transfer::{self, Order, Route};
 use crate::vm::reporting::kinds::Kind;
 use crate::vm::{Ctx, NativeModule};
 
@@ -34,10 +36,14 @@ pub(super) const LOSS_MEMORY: Duration = Duration::from_secs(60);
 /// The caller's state of such a call.
 #[derive(Default)]
 pub struct LayerCall {
-    /// The request has been handed to a transfer.
-    is_transferred: bool,
-    /// That transfer has ended.
-    has_arrived: bool,
+    /// For a request that is a transfer: when the server had all of it.
+    confirmed_at: Option<Rc<OnceCell<Nanos>>>,
+}
+
+impl LayerCall {
+    fn confirmed_at(&self) -> Option<Duration> {
+        self.confirmed_at.as_ref()?.get().copied().map(Duration::from_nanos)
+    }
 }
 
 native! {
@@ -46,7 +52,7 @@ native! {
     fn ping(cx, stack) { make_for(cx.extension::<Urpc>(), cx, stack, Style::Ping, Some(LayerCall::default())) }
 }
 
-/// Sends a request or a reply, for the first time or again. Returns whether it's a transfer.
+/// Sends a request or a reply, for the first time or again. `call` is that of a request.
 #[inline]
 pub(super) fn send(
     cx: &Ctx,
@@ -54,24 +60,20 @@ pub(super) fn send(
     to: SocketAddr,
     bytes: &[u8],
     digest: impl FnOnce() -> u64,
-) -> bool {
+    call: Option<&mut LayerCall>,
+) {
     let (socket, kind) = route;
-    let fits = bytes.len() <= MAX_BYTES;
-    if bytes.len() <= transfer::PACKET_BYTES
-        || fits && kind != Kind::URPC_RETRANSMISSION && !transfer::is_lossy(cx)
-    {
-        link::send_to(cx, socket, kind, bytes, to);
-        return false;
+    if !transfer::is_needed(cx, bytes.len()) {
+        return link::send_to(cx, socket, kind, bytes, to);
     }
     link::charge_send(cx, kind, bytes.len());
     let digest = digest();
-    if !transfer::poll(cx, to, digest) {
+    if !transfer::probe(cx, to, digest) {
         let layer = message_kind::layer_of_call(bytes).filter(|layer| message_kind::is_layer(layer));
         let label = String::from_utf8_lossy(layer.unwrap_or_default()).into();
-        let start = if fits { Start::AtOnce } else { Start::Paced };
-        transfer::start(cx, Order { to, tag: route, label, digest, payload: bytes.into(), start });
+        let confirmed_at = call.map(|call| call.confirmed_at.get_or_insert_default().clone());
+        transfer::start(cx, Order { to, route, label, digest, payload: bytes.into(), confirmed_at });
     }
-    true
 }
 
 /// The type is the last field but the key, which consists of digits.
@@ -92,12 +94,12 @@ impl Urpc {
         };
         let digest = || self.digest_of_key(number);
         let is_answered = kind == Kind::URPC_RETRANSMISSION && transfer::arriving(cx, digest()).is_some();
-        if !call.is_transferred && !is_answered {
+        if call.confirmed_at().is_none() && !is_answered {
             if kind == Kind::URPC_RETRANSMISSION {
                 mark_as_repeated(&mut outgoing.message);
             }
-            call.is_transferred = send(cx, route, to, &outgoing.message, digest);
-        } else if !transfer::poll(cx, to, digest()) {
+            send(cx, route, to, &outgoing.message, digest, Some(call));
+        } else {
             // The server has the request, so the key is enough to ask for a lost reply.
             let mut reminder = b"d4:type4:long3:key".to_vec();
             self.key(number, &mut reminder);
@@ -108,20 +110,15 @@ impl Urpc {
     }
 
     /// When a large request or its large reply last made progress.
-    pub(super) fn last_progress(&self, cx: &Ctx, outgoing: &mut Outgoing) -> Option<Duration> {
-        let (call, to) = (outgoing.of_layer.as_mut()?, outgoing.to?);
+    pub(super) fn last_progress(&self, cx: &Ctx, outgoing: &Outgoing) -> Option<Duration> {
+        let (call, to) = (outgoing.of_layer.as_ref()?, outgoing.to?);
         let digest = self.digest_of_key(outgoing.number);
-        if outgoing.message.len() > MAX_BYTES && call.is_transferred && !call.has_arrived {
-            let since = transfer::waits_since(cx, to, digest);
-            call.has_arrived = since.is_none();
-            return Some(since.unwrap_or(cx.now()));
-        }
-        transfer::arriving(cx, digest).filter(|(_, bytes)| *bytes > MAX_BYTES).map(|(at, _)| at)
+        call.confirmed_at().or_else(|| transfer::leaving(cx, to, digest)).max(transfer::arriving(cx, digest))
     }
 
     #[inline]
     pub(super) fn cancel_transfer(&self, cx: &Ctx, outgoing: &Outgoing) {
-        if let (Some(LayerCall { is_transferred: true, .. }), Some(to)) = (&outgoing.of_layer, outgoing.to) {
+        if let (Some(LayerCall { confirmed_at: Some(_) }), Some(to)) = (&outgoing.of_layer, outgoing.to) {
             transfer::cancel(cx, to, self.digest_of_key(outgoing.number));
         }
     }

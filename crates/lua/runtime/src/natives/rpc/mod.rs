@@ -32,6 +32,7 @@ mod urpc_message;
 mod urpc_server;
 
 pub(super) use call::{Host, host_at};
+pub(super) use caller::perimeter;
 pub use layer_calls::MODULE as LAYER_CALLS;
 pub use link::Burst;
 pub use observe::MODULE as OBSERVER;

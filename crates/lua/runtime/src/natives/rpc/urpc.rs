@@ -458,7 +458,7 @@ impl Carrier for Urpc {
         self.plan_retransmission(cx, outgoing);
     }
 
-    fn progressed_at(&self, cx: &Ctx, outgoing: &mut Outgoing) -> Option<Duration> {
+    fn progressed_at(&self, cx: &Ctx, outgoing: &Outgoing) -> Option<Duration> {
         self.last_progress(cx, outgoing)
     }
 

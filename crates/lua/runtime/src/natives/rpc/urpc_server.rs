@@ -194,6 +194,8 @@ pub(super) fn answer(
             );
             false
         }
+        // A reply can wait for its turn for longer than the answer is kept.
+        None if is_of_layer && transfer::probe(cx, to, digest) => false,
         None => !received.acknowledged.borrow_mut().contains(digest),
     };
     let Some(call) = message.call else { return cx.kinds.count_received(Kind::URPC_RETRANSMISSION) };
@@ -230,7 +232,7 @@ pub(super) fn answer(
 #[inline]
 fn send_reply(cx: &Ctx, (socket, kind): Route, to: SocketAddr, reply: &[u8], key: Option<&[u8]>) {
     if let Some(key) = key {
-        layer_calls::send(cx, (socket, kind), to, reply, || digest(key));
+        layer_calls::send(cx, (socket, kind), to, reply, || digest(key), None);
     } else {
         link::send_to(cx, socket, kind, reply, to);
     }

@@ -3,42 +3,39 @@
 //! A datagram holds at most 64 kB, and it's lost if any of its IP fragments is: at 10% loss, 99 in 100 full datagrams never
 //! arrive. TCP would solve that, but faults could then no longer drop or reorder single messages.
 //!
-//! So each such payload becomes a *transfer* of its own. The sender sends a *flight* of parts and then a *poll*. The receiver
-//! answers with a *receipt* that lists the parts it has, and the next flight carries the missing ones. Transfers aren't ordered,
-//! and the sender gives up on a silent receiver, so protocols still see datagrams: whole, at most once, or not at all.
-//!
-//! Until a node has seen loss, a payload that fits into a datagram first travels as that datagram. It then takes no longer than
-//! without a transfer, and traces show its contents.
+//! So each such payload becomes a *transfer*: it's cut into *parts* of one packet, and the receiver lists those that it has in
+//! *receipts*. The sender repairs losses, and limits the parts in flight with TCP's congestion window, so that a protocol's numbers
+//! don't depend on which of the two it uses. Transfers aren't ordered, and the sender gives up on a silent receiver, so protocols still
+//! see datagrams: whole, at most once, or not at all.
 
-mod pacing;
-mod paths;
+mod lane;
 mod receiver;
 mod sender;
 
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
-use std::hash::BuildHasher;
 use std::net::SocketAddr;
-use std::rc::Rc;
 use std::time::Duration;
 
-use rustc_hash::FxBuildHasher;
-use splay_drivers::driver::SocketId;
-use splay_model::transfer::{Body, Datagram, Header};
+use splay_drivers::driver::{Nanos, SocketId};
+use splay_drivers::real::perimeter::Perimeter;
+use splay_model::transfer::{Body, Datagram, WANTS_RECEIPTS};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::rpc::{link, urpc};
+use super::messages::MAX_DATAGRAM_BYTES;
+use super::rpc::{link, perimeter, urpc};
 use crate::vm::Ctx;
 use crate::vm::reporting::kinds::Kind;
 use crate::vm::reporting::traffic::Dequeued;
-use receiver::Receiver;
-use sender::{Action, Purpose, Sender};
-pub(super) use sender::{Order, Start};
+pub(super) use lane::Order;
+use lane::{Action, Lane};
+use receiver::{Full, MAX_BUFFERED_BYTES, Receiver};
+use sender::Sender;
 
 /// The largest message, call or reply.
 pub(super) const MAX_BYTES: usize = 16 << 20;
 /// The largest datagram that IPv4 doesn't fragment on Ethernet.
-pub(super) const PACKET_BYTES: usize = 1472;
+const PACKET_BYTES: usize = 1472;
 /// For one receiver.
 const MAX_QUEUED_BYTES: usize = 4 * MAX_BYTES;
 
@@ -47,10 +44,14 @@ pub(super) type Route = (SocketId, Kind);
 
 #[derive(Default)]
 struct Transfers {
-    sender: RefCell<Option<Sender<Route>>>,
+    sender: RefCell<Option<Sender>>,
     receiver: RefCell<Receiver>,
+    /// The transfers whose latest parts have no receipt yet. Those that are read together share one.
+    unconfirmed: RefCell<Vec<(u64, SocketId, SocketAddr)>>,
     /// The earliest timer that is set.
-    alarm: Cell<Option<Duration>>,
+    alarm: Cell<Option<Nanos>>,
+    /// The sender's time. With several modelled cores, an instance's own clock can go back.
+    now: Cell<Nanos>,
 }
 
 pub(super) fn digest(bytes: &[u8]) -> u64 {
@@ -58,7 +59,7 @@ pub(super) fn digest(bytes: &[u8]) -> u64 {
 }
 
 /// Applies an event to the sender, and carries out its actions.
-fn with_sender<T>(cx: &Ctx, event: impl FnOnce(&mut Sender<Route>, Duration) -> T) -> T {
+fn with_sender<T>(cx: &Ctx, event: impl FnOnce(&mut Sender, Nanos) -> T) -> T {
     let transfers = cx.extension::<Transfers>();
     let mut sender = transfers.sender.borrow_mut();
     let sender = sender.get_or_insert_with(|| {
@@ -66,15 +67,12 @@ fn with_sender<T>(cx: &Ctx, event: impl FnOnce(&mut Sender<Route>, Duration) -> 
         cx.driver().fill_random(&mut random);
         Sender::new(u64::from_le_bytes(random))
     });
-    let result = event(sender, cx.now());
+    transfers.now.set(transfers.now.get().max(cx.now().as_nanos() as Nanos));
+    let result = event(sender, transfers.now.get());
     for ((socket, kind), action) in sender.actions.drain(..) {
         match action {
-            // A closed socket's identifier may belong to another one by now.
-            Action::Send(..) if cx.mailbox.socket() != Some(socket) && !urpc::has_socket(cx, socket) => {}
             // A part that can't be sent is repaired like a lost one.
-            Action::Send(to, bytes, Purpose::FirstCopy) => send(cx, socket, None, &bytes, to),
-            Action::Send(to, bytes, Purpose::Repair) => send(cx, socket, Some(Kind::REPAIR), &bytes, to),
-            Action::Send(to, bytes, Purpose::Poll) => send(cx, socket, Some(Kind::RECEIPT), &bytes, to),
+            Action::Send(to, bytes, kind) => send(cx, socket, kind, &bytes, to),
             Action::Written(bytes) => {
                 cx.count_message();
                 cx.count_dequeued(kind, bytes, Dequeued::Written);
@@ -93,7 +91,7 @@ fn with_sender<T>(cx: &Ctx, event: impl FnOnce(&mut Sender<Route>, Duration) -> 
                 with_sender(cx, Sender::on_timer);
             }
         };
-        cx.run_at(due, false, Box::new(ring));
+        cx.run_at(Duration::from_nanos(due), false, Box::new(ring));
     }
     result
 }
@@ -101,6 +99,10 @@ fn with_sender<T>(cx: &Ctx, event: impl FnOnce(&mut Sender<Route>, Duration) -> 
 /// Sends one of a transfer's datagrams. In the totals, a whole payload is one message, as it is on a stream. Otherwise a
 /// protocol's message complexity would seem to jump as soon as its messages outgrow a packet.
 fn send(cx: &Ctx, socket: SocketId, kind: Option<Kind>, bytes: &[u8], to: SocketAddr) {
+    // A closed socket's identifier may belong to another one by now.
+    if cx.mailbox.socket() != Some(socket) && !urpc::has_socket(cx, socket) {
+        return;
+    }
     if link::send_uncounted(cx, socket, bytes, to).is_ok() {
         cx.count_part(bytes.len());
         kind.into_iter().for_each(|kind| cx.count_kind(kind, bytes.len()));
@@ -109,41 +111,57 @@ fn send(cx: &Ctx, socket: SocketId, kind: Option<Kind>, bytes: &[u8], to: Socket
     }
 }
 
-fn read_sender<T>(cx: &Ctx, read: impl FnOnce(&Sender<Route>) -> Option<T>) -> Option<T> {
+fn read_sender<T>(cx: &Ctx, read: impl FnOnce(&Sender) -> Option<T>) -> Option<T> {
     cx.existing_extension::<Transfers>()?.sender.borrow().as_ref().and_then(read)
 }
 
-/// Whether this node has recently lost a part, so that a datagram of several packets isn't worth trying.
+/// Whether this node has recently lost a part.
 pub(super) fn is_lossy(cx: &Ctx) -> bool {
-    read_sender(cx, |sender| Some(sender.paths.is_lossy(cx.now()))) == Some(true)
+    read_sender(cx, |sender| Some(sender.lossy_until)).is_some_and(|until| cx.now().as_nanos() < until.into())
 }
 
-/// Starts a transfer, and counts its payload unless that was sent whole.
-pub(super) fn start(cx: &Ctx, order: Order<Route>) {
+/// Whether a payload has to be a transfer, rather than one datagram.
+#[inline]
+pub(super) fn is_needed(cx: &Ctx, bytes: usize) -> bool {
+    bytes > PACKET_BYTES && !is_kept_whole(cx, bytes)
+}
+
+#[inline(never)]
+fn is_kept_whole(cx: &Ctx, bytes: usize) -> bool {
+    let (is_wanted, fits) =
+        (perimeter(cx).is_some_and(Perimeter::keeps_datagrams_whole), bytes <= MAX_DATAGRAM_BYTES);
+    if is_wanted && !fits {
+        cx.warn_of_layer(
+            "a layer sent more than 64 kB at once, which the job's instances on splayds of release 0.5.0 or earlier can't \
+             receive; keep the job off them with --splayd-version"
+                .to_owned(),
+        );
+    }
+    is_wanted && fits
+}
+
+/// Starts a transfer, and counts its payload.
+pub(super) fn start(cx: &Ctx, order: Order) {
     with_sender(cx, |sender, now| {
-        let (path, (_, kind), bytes) = (sender.paths.get(now, order.to), order.tag, order.payload.len());
-        let is_new = order.start != Start::SentWhole;
-        if path.queued_bytes + bytes <= MAX_QUEUED_BYTES {
-            if is_new {
-                cx.count_queued(kind, bytes);
-            }
-            sender.start(now, order);
-        } else if is_new {
-            cx.kinds.count_dropped(kind);
-            if !path.is_silent {
-                let mebibytes = MAX_QUEUED_BYTES >> 20;
-                cx.warn_of_layer(format!(
-                    "a layer dropped messages because more than {mebibytes} MiB were queued for one node; send large values less often"
-                ));
-            }
+        let ((queued_bytes, is_answering), (_, kind)) = (sender.backlog(order.to), order.route);
+        if queued_bytes + order.payload.len() <= MAX_QUEUED_BYTES {
+            cx.count_queued(kind, order.payload.len());
+            return sender.start(now, order);
+        }
+        cx.kinds.count_dropped(kind);
+        if is_answering {
+            let mebibytes = MAX_QUEUED_BYTES >> 20;
+            cx.warn_of_layer(format!(
+                "a layer dropped messages because more than {mebibytes} MiB were queued for one node; send large values less often"
+            ));
         }
     });
 }
 
-/// Polls the receiver of a payload again. Returns false if there is no such transfer.
-pub(super) fn poll(cx: &Ctx, to: SocketAddr, digest: u64) -> bool {
+/// Probes the receiver of a call or a reply. Returns false if there is no such transfer.
+pub(super) fn probe(cx: &Ctx, to: SocketAddr, digest: u64) -> bool {
     let id = read_sender(cx, |sender| sender.find(to, digest));
-    id.inspect(|id| with_sender(cx, |sender, now| sender.poll(now, *id))).is_some()
+    id.inspect(|id| with_sender(cx, |sender, now| sender.probe(now, *id))).is_some()
 }
 
 pub(super) fn cancel(cx: &Ctx, to: SocketAddr, digest: u64) {
@@ -152,14 +170,26 @@ pub(super) fn cancel(cx: &Ctx, to: SocketAddr, digest: u64) {
     }
 }
 
-/// Since when a transfer has been waiting for its receiver, unless it has ended.
-pub(super) fn waits_since(cx: &Ctx, to: SocketAddr, digest: u64) -> Option<Duration> {
-    read_sender(cx, |sender| Some(sender.waits_since(cx.now(), sender.find(to, digest)?)))
+/// Lets the last messages leave, before their socket closes.
+pub(super) fn flush_messages(cx: &Ctx) {
+    read_sender(cx, Sender::next_timer)
+        .inspect(|_| with_sender(cx, |sender, now| sender.flush(now, Lane::has_messages)));
 }
 
-/// See [`Receiver::progress`].
-pub(super) fn arriving(cx: &Ctx, digest: u64) -> Option<(Duration, usize)> {
-    cx.existing_extension::<Transfers>()?.receiver.borrow().progress(digest)
+/// The same for all transfers, when a program ends by itself.
+pub(super) fn flush(cx: &Ctx) {
+    read_sender(cx, Sender::next_timer)
+        .inspect(|_| with_sender(cx, |sender, now| sender.flush(now, |_| true)));
+}
+
+/// When the receiver of an incomplete request was last heard.
+pub(super) fn leaving(cx: &Ctx, to: SocketAddr, digest: u64) -> Option<Duration> {
+    read_sender(cx, |sender| sender.heard_at(to, digest)).map(Duration::from_nanos)
+}
+
+/// When the sender of an incomplete reply was last heard.
+pub(super) fn arriving(cx: &Ctx, digest: u64) -> Option<Duration> {
+    cx.existing_extension::<Transfers>()?.receiver.borrow().heard_at(digest)
 }
 
 /// Looks at a received datagram. Returns the message, call or reply to deliver, if there is one.
@@ -170,45 +200,63 @@ pub(super) fn receive<'a>(
     bytes: &'a [u8],
     from: SocketAddr,
 ) -> Option<Cow<'a, [u8]>> {
-    if let Some(datagram) = Datagram::read(bytes) {
-        return handle(cx, socket, datagram, from).map(Cow::Owned);
+    match Datagram::read(bytes) {
+        Some(datagram) => handle(cx, socket, datagram, from).map(Cow::Owned),
+        None => Some(Cow::Borrowed(bytes)),
     }
-    // Calls recognise their own duplicates.
-    let is_new = bytes.len() <= PACKET_BYTES || bytes.starts_with(b"d") || is_new_message(cx, bytes, from);
-    is_new.then_some(Cow::Borrowed(bytes))
-}
-
-/// Several nodes can send the same message.
-fn with_origin(digest: u64, from: SocketAddr) -> u64 {
-    digest ^ FxBuildHasher.hash_one(from)
-}
-
-#[inline(never)]
-fn is_new_message(cx: &Ctx, bytes: &[u8], from: SocketAddr) -> bool {
-    cx.extension::<Transfers>().receiver.borrow_mut().on_whole(cx.now(), with_origin(digest(bytes), from))
 }
 
 #[inline(never)]
 fn handle(cx: &Ctx, socket: SocketId, datagram: Datagram, from: SocketAddr) -> Option<Vec<u8>> {
-    let (transfers, id): (Rc<Transfers>, _) = (cx.extension(), datagram.transfer);
-    let localized = |header: Header<'_>| Header {
-        digest: if header.was_sent_whole { with_origin(header.digest, from) } else { header.digest },
-        total_bytes: header.total_bytes,
-        was_sent_whole: header.was_sent_whole,
-        label: "",
-    };
+    let (transfers, id) = (cx.extension::<Transfers>(), datagram.transfer);
     match datagram.body {
-        Body::Parts { header, first, bytes } => {
-            return transfers.receiver.borrow_mut().on_parts(cx.now(), id, &localized(header), first, bytes);
+        Body::Parts { header, first, bytes, is_followed } => {
+            let mut receiver = transfers.receiver.borrow_mut();
+            let taken =
+                receiver.admit(cx.now(), id, &header).and_then(|()| receiver.on_parts(id, first, bytes));
+            drop(receiver);
+            let payload = taken.map_err(|Full| warn_of_full_buffer(cx)).ok()?;
+            if id & WANTS_RECEIPTS != 0 && (!is_followed || payload.is_some()) {
+                confirm_later(cx, &transfers, (id, socket, from));
+            }
+            // The handler may run for a long time.
+            return payload.inspect(|_| confirm(cx));
         }
-        Body::Poll { header, number } => {
-            let receipt = transfers.receiver.borrow_mut().on_poll(cx.now(), id, &localized(header), number);
-            send(cx, socket, Some(Kind::RECEIPT), &receipt, from);
+        Body::Probe { header, number } => {
+            confirm(cx);
+            let mut receiver = transfers.receiver.borrow_mut();
+            if receiver.admit(cx.now(), id, &header).is_ok() {
+                send(cx, socket, Some(Kind::RECEIPT), &receiver.receipt(id, Some(number)), from);
+            }
         }
-        Body::Receipt { poll, first_missing, arrived } => {
-            with_sender(cx, |sender, now| sender.on_receipt(now, id, poll, first_missing, arrived));
-        }
+        Body::Receipt(receipt) => with_sender(cx, |sender, now| sender.on_receipt(now, id, &receipt)),
     }
     cx.kinds.count_received(Kind::RECEIPT);
     None
+}
+
+fn confirm_later(cx: &Ctx, transfers: &Transfers, transfer: (u64, SocketId, SocketAddr)) {
+    let mut unconfirmed = transfers.unconfirmed.borrow_mut();
+    if unconfirmed.is_empty() {
+        cx.defer(Box::new(confirm));
+    }
+    if !unconfirmed.contains(&transfer) {
+        unconfirmed.push(transfer);
+    }
+}
+
+/// Sends the receipts for the parts that have been read.
+fn confirm(cx: &Ctx) {
+    let transfers = cx.extension::<Transfers>();
+    for (id, socket, to) in transfers.unconfirmed.borrow_mut().drain(..) {
+        send(cx, socket, Some(Kind::RECEIPT), &transfers.receiver.borrow().receipt(id, None), to);
+    }
+}
+
+fn warn_of_full_buffer(cx: &Ctx) {
+    let mebibytes = MAX_BUFFERED_BYTES >> 20;
+    cx.warn_of_layer(format!(
+        "a layer delayed or dropped messages because too many were arriving at one node at once, which buffers {mebibytes} MiB; \
+         send large values less often"
+    ));
 }

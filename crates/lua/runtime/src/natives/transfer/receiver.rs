@@ -4,87 +4,104 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rustc_hash::FxHashSet;
-use splay_model::transfer::{Body, Datagram, Header, PART_BYTES};
+use splay_model::transfer::{Body, Datagram, Header, PART_BYTES, Receipt, WANTS_RECEIPTS};
 
 use super::MAX_BYTES;
 
-/// Everything is remembered for one to two generations, which is longer than a sender keeps polling.
+/// Everything is remembered for one to two generations, which is longer than a sender keeps probing.
 const GENERATION: Duration = Duration::from_secs(60);
 /// These bound the memory, which is outside the instance's limit.
 const GENERATION_ENTRIES: usize = 1 << 16;
 const MAX_OPEN_TRANSFERS: usize = 1 << 14;
-const MAX_BUFFERED_PARTS: usize = 16 * MAX_BYTES / PART_BYTES;
+pub const MAX_BUFFERED_BYTES: usize = 16 * MAX_BYTES;
+/// How many earlier transfers a receipt mentions.
+const EARLIER_TRANSFERS: u64 = 4;
 
 struct Incoming {
     digest: u64,
     total_bytes: usize,
-    parts: BTreeMap<u32, Box<[u8]>>,
+    /// Ends with the last part that has arrived. Its whole length counts as buffered from the first part on, so that it can finish.
+    payload: Vec<u8>,
+    /// A bit for each part, up to the last one that has arrived.
+    arrived: Vec<u8>,
+    /// The leading bytes of `arrived` in which every bit is set.
+    complete_bytes: usize,
+    missing_parts: u32,
     heard_at: Duration,
 }
+
+/// A part was dropped for lack of memory.
+pub struct Full;
 
 #[derive(Default)]
 pub struct Receiver {
     open: BTreeMap<u64, Incoming>,
-    buffered_parts: usize,
+    buffered_bytes: usize,
     /// The young generation, and the old one.
     finished: [FxHashSet<u64>; 2],
-    /// A whole message carries no transfer number, so it's matched with its transfer by digest. The balance is positive if
-    /// the message has come first, and negative if the parts have overtaken it.
-    balances: [BTreeMap<u64, i32>; 2],
     generation_ends: Duration,
 }
 
 impl Receiver {
-    /// Notes a message that has arrived as an ordinary datagram. Returns false if its parts have been delivered already.
-    pub fn on_whole(&mut self, now: Duration, digest: u64) -> bool {
-        self.age(now);
-        self.change_balance(digest, 1) > 0
-    }
-
     /// Returns the payload if it's complete now.
-    pub fn on_parts(
-        &mut self,
-        now: Duration,
-        id: u64,
-        header: &Header,
-        first: u32,
-        bytes: &[u8],
-    ) -> Option<Vec<u8>> {
-        self.admit(now, id, header);
-        let incoming = self.open.get_mut(&id).filter(|_| self.buffered_parts < MAX_BUFFERED_PARTS)?;
-        let count = incoming.total_bytes.div_ceil(PART_BYTES);
-        for (number, part) in (first..count as u32).zip(bytes.chunks(PART_BYTES)) {
-            if part.len() == PART_BYTES.min(incoming.total_bytes - number as usize * PART_BYTES) {
-                self.buffered_parts += usize::from(incoming.parts.insert(number, part.into()).is_none());
+    pub fn on_parts(&mut self, id: u64, first: u32, bytes: &[u8]) -> Result<Option<Vec<u8>>, Full> {
+        let Some(incoming) = self.open.get_mut(&id) else { return Ok(None) };
+        let total_bytes = incoming.total_bytes;
+        if incoming.payload.capacity() == 0 {
+            if self.buffered_bytes + total_bytes > MAX_BUFFERED_BYTES {
+                return Err(Full);
             }
+            incoming.payload.reserve_exact(total_bytes);
+            self.buffered_bytes += incoming.payload.capacity();
         }
-        if incoming.parts.len() < count {
-            return None;
+        for (number, part) in (first as usize..total_bytes.div_ceil(PART_BYTES)).zip(bytes.chunks(PART_BYTES))
+        {
+            let (begin, bit) = (number * PART_BYTES, 1 << (number % 8));
+            let is_new = incoming.arrived.get(number / 8).is_none_or(|byte| byte & bit == 0);
+            if !is_new || part.len() != PART_BYTES.min(total_bytes - begin) {
+                continue;
+            }
+            if begin >= incoming.payload.len() {
+                incoming.payload.resize(begin, 0);
+                incoming.payload.extend_from_slice(part);
+                incoming.arrived.resize(number / 8 + 1, 0);
+            } else {
+                incoming.payload[begin..][..part.len()].copy_from_slice(part);
+            }
+            incoming.arrived[number / 8] |= bit;
+            incoming.missing_parts -= 1;
         }
-        Some(Vec::from_iter(self.finish(id, header)?.parts.into_values()).concat())
+        while incoming.arrived.get(incoming.complete_bytes) == Some(&u8::MAX) {
+            incoming.complete_bytes += 1;
+        }
+        if incoming.missing_parts > 0 {
+            return Ok(None);
+        }
+        self.finished[0].insert(id);
+        self.buffered_bytes -= incoming.payload.capacity();
+        Ok(self.open.remove(&id).map(|incoming| incoming.payload))
     }
 
-    /// Returns the receipt.
-    pub fn on_poll(&mut self, now: Duration, id: u64, header: &Header, poll: u32) -> Vec<u8> {
-        self.admit(now, id, header);
-        let (mut first_missing, mut arrived) =
-            (if self.is_finished(id) { header.part_count() } else { 0 }, Vec::new());
-        for &number in self.open.get(&id).iter().flat_map(|incoming| incoming.parts.keys()) {
-            let offset = (number - first_missing) as usize;
-            if offset == 0 {
-                first_missing += 1;
-            } else if offset / 8 < PART_BYTES {
-                arrived.resize(offset / 8 + 1, 0);
-                arrived[offset / 8] |= 1 << (offset % 8);
+    /// Encodes the receipt of a transfer.
+    pub fn receipt(&self, id: u64, probe: Option<u32>) -> Vec<u8> {
+        let (first_missing, arrived) = match self.open.get(&id) {
+            Some(Incoming { arrived, complete_bytes, .. }) => {
+                (8 * *complete_bytes as u32, &arrived[*complete_bytes..])
             }
-        }
-        Datagram { transfer: id, body: Body::Receipt { poll, first_missing, arrived: &arrived } }.encode()
+            None => (if self.is_finished(id) { Receipt::COMPLETE.first_missing } else { 0 }, &[][..]),
+        };
+        let bit = |i| u8::from(self.is_finished(id - 1 - i)) << i;
+        let finished = (id & WANTS_RECEIPTS != 0).then(|| (0..EARLIER_TRANSFERS).map(bit).sum());
+        let receipt =
+            Receipt { probe, finished, first_missing, arrived: &arrived[..arrived.len().min(PART_BYTES)] };
+        Datagram { transfer: id, body: Body::Receipt(receipt) }.encode()
     }
 
-    /// When the sender of an incomplete payload was last heard, and the payload's size.
-    pub fn progress(&self, digest: u64) -> Option<(Duration, usize)> {
-        let matching = self.open.values().filter(|incoming| incoming.digest == digest);
-        matching.map(|incoming| (incoming.heard_at, incoming.total_bytes)).max()
+    /// When an incomplete payload was last heard of, or one of those that are ahead of it in the sender's lane.
+    pub fn heard_at(&self, digest: u64) -> Option<Duration> {
+        let ids = self.open.iter().filter(|(_, incoming)| incoming.digest == digest).map(|(id, _)| *id);
+        let ahead = ids.flat_map(|id| self.open.range(id.saturating_sub(u32::MAX.into())..=id));
+        ahead.map(|(_, incoming)| incoming.heard_at).max()
     }
 
     fn is_finished(&self, id: u64) -> bool {
@@ -92,47 +109,41 @@ impl Receiver {
     }
 
     /// Opens a transfer, unless its payload has arrived.
-    fn admit(&mut self, now: Duration, id: u64, header: &Header) {
+    pub fn admit(&mut self, now: Duration, id: u64, header: &Header) -> Result<(), Full> {
         self.age(now);
-        let (digest, total_bytes) = (header.digest, header.total_bytes as usize);
-        if self.is_finished(id) {
-            return;
-        }
-        if header.was_sent_whole && self.change_balance(digest, 0) > 0 {
-            self.finish(id, header);
-        } else if let Some(incoming) = self.open.get_mut(&id) {
+        let (digest, total_bytes, missing_parts) =
+            (header.digest, header.total_bytes as usize, header.part_count());
+        if let Some(incoming) = self.open.get_mut(&id) {
             incoming.heard_at = now;
-        } else if self.open.len() < MAX_OPEN_TRANSFERS {
-            self.open.insert(id, Incoming { digest, total_bytes, parts: BTreeMap::new(), heard_at: now });
+        } else if header.was_sent_whole {
+            // Repairing the datagram of an earlier release would deliver it twice.
+            self.finished[0].insert(id);
+        } else if !self.is_finished(id) && (1..=MAX_BYTES).contains(&total_bytes) {
+            if self.open.len() >= MAX_OPEN_TRANSFERS {
+                return Err(Full);
+            }
+            let (payload, arrived) = (Vec::new(), Vec::new());
+            let incoming = Incoming {
+                digest,
+                total_bytes,
+                payload,
+                arrived,
+                complete_bytes: 0,
+                missing_parts,
+                heard_at: now,
+            };
+            self.open.insert(id, incoming);
         }
-    }
-
-    fn finish(&mut self, id: u64, header: &Header) -> Option<Incoming> {
-        if header.was_sent_whole {
-            self.change_balance(header.digest, -1);
-        }
-        self.finished[0].insert(id);
-        self.open.remove(&id).inspect(|incoming| self.buffered_parts -= incoming.parts.len())
-    }
-
-    fn change_balance(&mut self, digest: u64, change: i32) -> i32 {
-        let before = self.balances.iter_mut().find_map(|generation| generation.remove(&digest));
-        let balance = before.unwrap_or(0).saturating_add(change);
-        if balance != 0 {
-            self.balances[0].insert(digest, balance);
-        }
-        balance
+        Ok(())
     }
 
     fn age(&mut self, now: Duration) {
-        if now < self.generation_ends && self.finished[0].len() + self.balances[0].len() < GENERATION_ENTRIES
-        {
+        if now < self.generation_ends && self.finished[0].len() < GENERATION_ENTRIES {
             return;
         }
         self.generation_ends = now + GENERATION;
         self.finished[1] = std::mem::take(&mut self.finished[0]);
-        self.balances[1] = std::mem::take(&mut self.balances[0]);
         self.open.retain(|_, incoming| now < incoming.heard_at + GENERATION);
-        self.buffered_parts = self.open.values().map(|incoming| incoming.parts.len()).sum();
+        self.buffered_bytes = self.open.values().map(|incoming| incoming.payload.capacity()).sum();
     }
 }

@@ -1,0 +1,162 @@
+//! Compares a layer's large messages with the same messages over its reliable links, which the TCP model carries.
+#![expect(clippy::print_stdout, reason = "the comparisons print a line for each scenario")]
+
+use std::ops::Range;
+
+use splay_model::seed::SplitMix64;
+
+use super::splay;
+use crate::support::Workspace;
+
+const PROGRAM: &str = include_str!("like_tcp.lua");
+
+/// The mean delay in seconds, over all receivers.
+fn mean_delay(command: &str, receivers: usize) -> f64 {
+    let outcome = splay(&Workspace::with(PROGRAM), command).ended(0);
+    let delays = Vec::from_iter(
+        outcome.out.lines().filter_map(|line| line.split_once("delay ")?.1.parse::<f64>().ok()),
+    );
+    assert_eq!(delays.len(), receivers, "{command}: some messages never arrived");
+    delays.iter().sum::<f64>() / receivers as f64
+}
+
+/// The layer's mean delay, relative to that of reliable links.
+fn compare(command: &str, receivers: usize) -> f64 {
+    let [layer, links] =
+        ["layer", "links"].map(|over| mean_delay(&format!("{command} over={over}"), receivers));
+    println!("{:.2}: {layer:.5} s against {links:.5} s for {command}", layer / links);
+    layer / links
+}
+
+/// Draws a network and a load that TCP sustains on it. Returns the command and its number of receivers.
+fn scenario(seed: u64, max_bytes: f64) -> (String, usize) {
+    let mut random = SplitMix64::keyed(1, seed);
+    let [senders, kind_of_loss, is_stream, is_fifo] =
+        [4, 3, 2, 3].map(|choices| random.below(choices) as usize);
+    let senders = [1.0, 1.0, 4.0, 20.0][senders];
+    let load = 0.05 + 0.65 * random.unit();
+    let mut between = |least: f64, most: f64| least * (most / least).powf(random.unit());
+    let (bits_per_second, latency) = (between(1e6, 1e10).round(), between(1e-4, 0.15));
+    let (loss, bytes) =
+        ([0.0, between(0.001, 0.02), 0.02][kind_of_loss], between(1500.0, 4e6 / senders).round());
+    let count = if is_stream == 1 { (4e6 / senders / bytes).clamp(1.0, 200.0).floor() } else { 1.0 };
+
+    // The link, the send buffer, and the formula of Mathis et al. with an allowance for timeouts.
+    let limits =
+        [bits_per_second / 8.0 / senders, 1e6 / latency, 1448.0 / (2.0 * latency + 0.2 * loss) / loss.sqrt()];
+    let gap = (bytes / limits.into_iter().fold(f64::MAX, f64::min) / load).min(10.0);
+    // Rare timeouts dominate the mean, so each team is one more draw.
+    let messages = senders * count;
+    let teams =
+        if loss == 0.0 { 1.0 } else { (100.0 / loss).min(max_bytes / bytes.max(20_000.0)) / messages };
+    let (teams, queueing) = (teams.ceil() as usize, if is_fifo == 0 { "fifo" } else { "fair" });
+    let command = format!(
+        "sim app.lua -n{} --for=1h --seed={seed} --bandwidth={bits_per_second}bps --latency={:.3}ms --loss={:.3}% \
+         --queueing={queueing} -- senders={senders} bytes={bytes} count={count} gap={gap:.6}",
+        teams * (senders as usize + 1),
+        latency * 1e3,
+        loss * 100.0,
+    );
+    (command, teams)
+}
+
+fn delays_agree(seeds: Range<u64>, max_bytes: f64) {
+    let scenarios = seeds.map(|seed| scenario(seed, max_bytes));
+    let mut factors = Vec::from_iter(scenarios.map(|(command, teams)| (compare(&command, teams), command)));
+    factors.iter_mut().for_each(|(ratio, _)| *ratio = ratio.max(1.0 / *ratio));
+    factors.sort_by(|one, other| one.0.total_cmp(&other.0));
+    let (median, (worst, command)) = (factors[factors.len() / 2].0, &factors[factors.len() - 1]);
+    println!("the median factor is {median:.2}, and the worst {worst:.2}");
+    assert!(median <= 1.6 && *worst <= 2.0, "median {median}, and {worst} for {command}");
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn delays_agree_on_some_networks() {
+    delays_agree(0..8, 2e7);
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn jitter_is_not_taken_for_loss() {
+    for latency in ["uniform(10ms,90ms)", "normal(40ms,5ms)"] {
+        let ratio = compare(
+            &format!(
+                "sim app.lua -n16 --for=1h --seed=1 --bandwidth=50Mbps --latency={latency} -- bytes=2e6"
+            ),
+            8,
+        );
+        assert!((0.5..2.0).contains(&ratio), "{latency}: {ratio}");
+    }
+}
+
+#[test]
+fn there_is_no_cliff_at_the_largest_datagram() {
+    let [below, above] = [60_000, 70_000].map(|bytes| {
+        mean_delay(&format!("sim app.lua -n2 --for=1m --bandwidth=20Mbps --latency=50ms -- bytes={bytes}"), 1)
+    });
+    assert!((1.0..1.1).contains(&(above / below)), "{below} s and {above} s");
+}
+
+/// Nodes 2 and 3 keep node 1's downlink busy, one over a link and one with the layer. Node 1 prints the layer's share.
+const SHARE: &str = "require 'splay.base'
+    local self, got = require('splay.layer').new 'share', { 0, 0, 0 }
+    local transports = { self:links(), self:links(), self }
+    function self.on.data(_, sender) got[sender] = got[sender] + 1 end
+    events.run(function()
+      if job.position == 1 then
+        events.sleep(60)
+        return print(got[3] / (got[2] + got[3]))
+      end
+      for _ = 1, 600 do
+        transports[job.position].send(job.nodes[1], 'data', job.position, ('x'):rep(1e5))
+        events.sleep(0.1)
+      end
+    end)";
+
+#[test]
+#[ignore = "full tier: slow"]
+fn a_layer_and_a_connection_share_a_link() {
+    let workspace = Workspace::with(SHARE);
+    for queue in [
+        "--queueing=fair",
+        "--queueing=fifo",
+        "--queueing=fifo --queue=100",
+        "--queueing=fifo --queue=20",
+        "--loss=1%",
+    ] {
+        for latency in ["2ms", "40ms"] {
+            let command = format!(
+                "sim app.lua --groups=a=1:down=5Mbps,b=2 --for=61s --seed=1 --latency={latency} {queue}"
+            );
+            let share: f64 = splay(&workspace, &command).ended(0).lines()[0].parse().expect("a share");
+            println!("{share:.2} for {command}");
+            assert!((1.0 / 3.0..2.0 / 3.0).contains(&share), "{command}: {share}");
+        }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn delays_agree_on_all_networks() {
+        delays_agree(0..150, 1e8);
+    }
+
+    #[test]
+    #[ignore = "long tier"]
+    fn delays_agree_on_real_sockets() {
+        for (network, load, teams) in [
+            ("-n2 --latency=100ms --bandwidth=20Mbps", "bytes=1e5 count=50 gap=0.1", 1),
+            ("-n2 --latency=50ms --bandwidth=1Gbps", "bytes=1e5 count=200 gap=0.016", 1),
+            ("-n9 --latency=5ms --bandwidth=50Mbps", "senders=8 bytes=1e6", 1),
+            ("-n24 --latency=20ms --bandwidth=50Mbps --loss=1%", "bytes=5e5", 12),
+        ] {
+            let ratio =
+                compare(&format!("run app.lua --for=10s --seed=1 {network} -- start=2 {load}"), teams);
+            assert!((0.5..2.0).contains(&ratio), "{network}, {load}: {ratio}");
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! TCP's congestion control for a sender of datagrams, so that a layer's large messages get as much of a path as a connection would.
+//!
+//! The user numbers its packets, detects their loss and counts the bytes in flight. A [`Window`] says how many bytes may be in
+//! flight and how long to wait for them, by the rules of RFC 9002 with CUBIC in place of NewReno.
+
+use splay_model::transfer::PART_BYTES;
+
+use super::cubic::Cubic;
+use super::round_trip::RoundTrip;
+use super::sender::PROBE_MARGIN;
+use super::slow_start::Round;
+use super::usage::Usage;
+use super::{Nanos, SECOND, SEGMENT_BYTES};
+
+/// Linux's send buffer of 4 MiB limits a connection in the same way. This much also fits into a layer's receive buffer.
+const MAX_BYTES_IN_FLIGHT: usize = 3 << 20;
+
+/// The probe timeout before the first round trip has been measured.
+const FIRST_TIMEOUT: Nanos = SECOND;
+
+#[derive(Debug, Default)]
+pub struct Window {
+    congestion: Cubic,
+    round_trip: Option<RoundTrip>,
+    round: Round,
+    usage: Usage,
+    sent_bytes: u64,
+    last_sent_at: Nanos,
+    /// Packets that left earlier belong to a loss that has already lowered the window.
+    recovery_began: Nanos,
+    /// Until a later packet has arrived, only as many bytes may leave as get acknowledged (RFC 6937). This is their balance.
+    recovery_credit: Option<usize>,
+    /// Acknowledged bytes that don't make up a whole segment yet.
+    spare_bytes: usize,
+    /// The same for lost bytes.
+    lost_bytes: usize,
+    /// How much longer than usual the slowest packet took that a later one had overtaken.
+    reordering: Nanos,
+}
+
+impl Window {
+    /// The bytes that may leave now, in addition to those in flight.
+    pub fn room(&self, in_flight: usize) -> usize {
+        let window =
+            MAX_BYTES_IN_FLIGHT.min(self.congestion.window() as usize * SEGMENT_BYTES + self.spare_bytes);
+        let least = if in_flight == 0 { SEGMENT_BYTES } else { 0 };
+        window.saturating_sub(in_flight).min(self.recovery_credit.unwrap_or(usize::MAX)).max(least)
+    }
+
+    /// Call it before sending after a pause, when nothing is in flight.
+    pub fn resume(&mut self, now: Nanos) {
+        if let Some(round_trip) = &self.round_trip {
+            self.congestion.rest(now, now - self.last_sent_at, round_trip.timeout());
+        }
+    }
+
+    pub fn on_sent(&mut self, now: Nanos, bytes: usize) {
+        (self.sent_bytes, self.last_sent_at) = (self.sent_bytes + bytes as u64, now);
+        self.recovery_credit = self.recovery_credit.map(|credit| credit.saturating_sub(bytes));
+    }
+
+    /// Notes the end of a burst of packets. `is_full`: further ones wait for the window.
+    pub fn on_burst(&mut self, now: Nanos, in_flight: usize, is_full: bool) {
+        let unacknowledged = self.sent_bytes - in_flight as u64..self.sent_bytes;
+        self.usage.record(unacknowledged, in_flight.div_ceil(SEGMENT_BYTES) as u32, is_full);
+        let timeout = self.round_trip.as_ref().map_or(Nanos::MAX, RoundTrip::timeout);
+        if let Some(segments) = self.usage.check(now, &self.congestion, timeout) {
+            self.congestion.decay(segments);
+        }
+    }
+
+    /// Notes the round trip of a packet.
+    pub fn measure(&mut self, now: Nanos, sent_at: Nanos, was_overtaken: bool) {
+        let sample = now - sent_at;
+        let Some(round_trip) = &mut self.round_trip else {
+            return self.round_trip = Some(RoundTrip::new(now, sample));
+        };
+        if was_overtaken {
+            self.reordering = self.reordering.max(sample.saturating_sub(round_trip.smoothed));
+        }
+        round_trip.add(now, sample);
+    }
+
+    pub fn on_acknowledged(&mut self, now: Nanos, sent_at: Nanos, bytes: usize) {
+        if sent_at < self.recovery_began {
+            return self.recovery_credit = self.recovery_credit.map(|credit| credit + bytes);
+        }
+        self.recovery_credit = None;
+        let Some(round_trip) = &self.round_trip else { return };
+        if self.congestion.is_in_slow_start() {
+            // Times serve as offsets: a round ends with the first packet that has left since it began.
+            self.round.follow(now, sent_at + 1, now);
+            if self.round.is_path_full(now, round_trip, self.congestion.window()) {
+                self.congestion.end_slow_start();
+            }
+        }
+        if self.usage.fills(&self.congestion) {
+            self.spare_bytes += bytes;
+            self.congestion.grow(now, (self.spare_bytes / SEGMENT_BYTES) as u32, round_trip.least);
+            self.spare_bytes %= SEGMENT_BYTES;
+        }
+    }
+
+    /// A stream fills its segments, whereas each message ends with a short packet. So that those don't multiply the losses, each
+    /// counts in proportion to its size.
+    pub fn on_lost(&mut self, now: Nanos, sent_at: Nanos, bytes: usize) {
+        if sent_at < self.recovery_began {
+            return;
+        }
+        self.lost_bytes += bytes;
+        if self.lost_bytes >= PART_BYTES {
+            (self.lost_bytes, self.recovery_began) = (self.lost_bytes - PART_BYTES, now);
+            self.recovery_credit = Some(SEGMENT_BYTES);
+            self.reordering -= self.reordering / 8;
+            self.congestion.lower_threshold();
+            self.congestion.set_window(self.congestion.threshold());
+        }
+    }
+
+    /// The age at which a packet counts as lost if a later one has arrived (RFC 9002, 6.1.2).
+    ///
+    /// Jitter reorders datagrams, unlike the model's segments. So this grows with the reordering that the path has shown, and the
+    /// RFC's threshold of three packets doesn't apply.
+    pub fn loss_delay(&self) -> Nanos {
+        let Some(round_trip) = &self.round_trip else { return FIRST_TIMEOUT };
+        let usual = round_trip.smoothed.max(round_trip.latest);
+        let jitter = (4 * round_trip.deviation).max(2 * self.reordering);
+        (usual + usual / 8).max(round_trip.smoothed + jitter)
+    }
+
+    /// How long to wait for an acknowledgement before asking for one (RFC 9002, 6.2.1). The margins are TCP's: that of its tail loss
+    /// probe if `is_prompt`, and otherwise that of its retransmission timeout.
+    pub fn probe_timeout(&self, is_prompt: bool) -> Nanos {
+        let Some(round_trip) = &self.round_trip else { return FIRST_TIMEOUT };
+        (self.loss_delay() + PROBE_MARGIN).max(if is_prompt { 0 } else { round_trip.timeout() })
+    }
+}
