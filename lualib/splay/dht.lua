@@ -29,8 +29,7 @@ local values = base.common("hexadecimal digits", function()
 end)
 
 ---@alias splay.dht.id number|string
----@alias splay.dht.key string|number|splay.Node
----@alias splay.dht.operand splay.dht.id|splay.Node|{ id: splay.dht.id }
+---@alias splay.dht.node splay.Node|{ id: splay.dht.id }
 
 local is_node = base.is_node
 
@@ -170,9 +169,9 @@ end
 ---
 --- `dht.between(1, 250, 5)  --> true`
 --- `dht.between("07", "07", "07")  --> false`
----@param id splay.dht.operand
----@param a splay.dht.operand
----@param b splay.dht.operand
+---@param id splay.dht.id|splay.dht.node
+---@param a splay.dht.id|splay.dht.node
+---@param b splay.dht.id|splay.dht.node
 ---@param bits integer? size of the ring in bits; needed only to compare nodes with numbers
 ---@return boolean
 function M.between(id, a, b, bits)
@@ -204,10 +203,11 @@ end
 ---
 --- `dht.distance(250, 5, 8)  --> 11`
 --- `dht.distance("fa", "05")  --> "0b"`
----@param a splay.dht.operand
----@param b splay.dht.operand
+---@generic T: splay.dht.id
+---@param a T|splay.dht.node
+---@param b T|splay.dht.node
 ---@param bits integer? size of the ring in bits; needed only for numeric identifiers
----@return splay.dht.id
+---@return T
 function M.distance(a, b, bits)
   if is_object[type(a)] or is_object[type(b)] then a, b = ids_of(bits, a, b) end
   if type(a) == "number" then return (b - a) % 2 ^ (bits or error(NEEDS_BITS, 2)) end
@@ -219,10 +219,11 @@ local distance = M.distance
 ---
 --- `dht.ring_distance(5, 250, 8)  --> 11`
 --- `dht.ring_distance("05", "fa")  --> "0b"`
----@param a splay.dht.operand
----@param b splay.dht.operand
+---@generic T: splay.dht.id
+---@param a T|splay.dht.node
+---@param b T|splay.dht.node
 ---@param bits integer? size of the ring in bits; needed only for numeric identifiers
----@return splay.dht.id
+---@return T
 function M.ring_distance(a, b, bits)
   if is_object[type(a)] or is_object[type(b)] then a, b = ids_of(bits, a, b) end
   local short = type(a) == "string" and core.ring_distance(a, b)
@@ -235,10 +236,11 @@ end
 ---
 --- `dht.xor(6, 3)  --> 5`
 --- `dht.xor("0f06", "0003")  --> "0f05"`
----@param a splay.dht.operand
----@param b splay.dht.operand
+---@generic T: splay.dht.id
+---@param a T|splay.dht.node
+---@param b T|splay.dht.node
 ---@param bits integer? identifier length in bits; needed only to compare a node with a number
----@return splay.dht.id
+---@return T
 function M.xor(a, b, bits)
   if is_object[type(a)] or is_object[type(b)] then a, b = ids_of(bits, a, b) end
   if type(a) == "number" then
@@ -261,7 +263,7 @@ end
 ---
 --- `dht.digit("a93e", 2)  --> 9`
 --- `dht.digit(0xa93e, 2, 16)  --> 9`
----@param id splay.dht.operand
+---@param id string|number|splay.dht.node
 ---@param i integer position of the digit, starting at 1
 ---@param bits integer? identifier length in bits; needed only for numeric identifiers
 ---@return integer? # nil if `i` is past the last digit
@@ -281,8 +283,8 @@ end
 ---
 --- `dht.common_digits("a93e", "a97e")  --> 2`
 --- `dht.common_digits(0xa93e, 0xa97e, 16)  --> 2`
----@param a splay.dht.operand
----@param b splay.dht.operand
+---@param a string|number|splay.dht.node
+---@param b string|number|splay.dht.node
 ---@param bits integer? identifier length in bits; needed only for numeric identifiers
 ---@return integer
 function M.common_digits(a, b, bits)
@@ -297,8 +299,8 @@ end
 ---
 --- `dht.common_bits("a93e", "a97e")  --> 9`
 --- `dht.common_bits(5, 4, 10)  --> 9`
----@param a splay.dht.operand
----@param b splay.dht.operand
+---@param a string|number|splay.dht.node
+---@param b string|number|splay.dht.node
 ---@param bits integer? identifier length in bits; needed only for numeric identifiers
 ---@return integer
 function M.common_bits(a, b, bits)
@@ -326,7 +328,7 @@ local function text_of(name) return has_address(name) and name.ip .. ":" .. name
 --- `dht.keepers({ "a", "b", "c", "d" }, "some key", 2)  --> { "d", "a" }`
 ---@generic T: string|number|splay.Node
 ---@param names T[] the candidates, as strings, numbers or nodes
----@param key splay.dht.key
+---@param key string|number|splay.Node
 ---@param count integer? maximum number of names to return; defaults to all of them
 ---@return T[] keepers the chosen names, highest hash first
 function M.keepers(names, key, count)
@@ -357,7 +359,7 @@ end
 ---@generic T: string|number|splay.Node
 ---@param names T[] the names to place on the ring, which must be distinct
 ---@param points integer number of points on the ring for each name
----@return fun(key: splay.dht.key, count: integer?): T[] successors returns up to `count` names, or
+---@return fun(key: string, count: integer?): T[] successors returns up to `count` names, or
 --- all of them by default
 function M.ring(names, points)
   local all, texts = {}, {}
@@ -375,11 +377,11 @@ local plain_xor, plain_ring_distance = M.xor, M.ring_distance
 ---   --> { { id = 6 }, { id = 1 } }
 --- dht.closest({ 1, 9, 6 }, 15, 1, dht.ring_distance, 4)  --> { 1 }
 --- ```
----@generic T: splay.dht.operand
+---@generic T: splay.dht.id|splay.dht.node
 ---@param nodes T[]
----@param id splay.dht.operand the target
+---@param id splay.dht.id|splay.dht.node the target
 ---@param count integer? maximum number of nodes to return; defaults to all of them
----@param metric nil|fun(a: any, b: any, bits: integer?): splay.dht.id the distance function;
+---@param metric nil|fun(a: splay.dht.id, b: splay.dht.id): splay.dht.id the distance function;
 --- defaults to `dht.xor`
 ---@param bits integer? identifier length in bits, which is passed on to the metric
 ---@return T[]
