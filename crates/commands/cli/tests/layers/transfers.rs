@@ -46,7 +46,7 @@ fn every_size_arrives_exactly_once_on_any_network() {
     ];
     for (seed, (options, faults)) in (1..).zip(networks.repeat(3)) {
         arrives_exactly_once(
-            &format!("sim app.lua -n3 --for=20m --seed={seed} --faults=f {options}"),
+            &format!("sim app.lua -n3 --for=2h --seed={seed} --faults=f {options}"),
             faults,
         );
     }
