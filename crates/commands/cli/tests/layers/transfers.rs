@@ -45,10 +45,7 @@ fn every_size_arrives_exactly_once_on_any_network() {
         ("--latency=50ms", "from 2s to 4s partition {1} from rest"),
     ];
     for (seed, (options, faults)) in (1..).zip(networks.repeat(3)) {
-        arrives_exactly_once(
-            &format!("sim app.lua -n3 --for=2h --seed={seed} --faults=f {options}"),
-            faults,
-        );
+        arrives_exactly_once(&format!("sim app.lua -n3 --for=2h --seed={seed} --faults=f {options}"), faults);
     }
 }
 

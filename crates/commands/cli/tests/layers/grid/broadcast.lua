@@ -104,4 +104,8 @@ if is_wide and p.load == "sustained" then seconds = math.max(seconds, 5 + MAX_VA
 if p.layer == "scribe" and p.bandwidth == "home" and p.load == "sustained" and p.bytes <= 1e5 then
   seconds = math.max(seconds, 5 + MAX_VALUES * grid.transfer(FANOUT * p.bytes))
 end
+-- At 10% loss, a megabyte takes about 300 round trips. Three writers' values cross two hops.
+if p.layer == "scribe" and grid.loss > 0.05 and p.bytes > 1e5 then
+  seconds = seconds + 4 * 300 * grid.round_trip
+end
 grid.run(grid.is_member() and channel, seconds, work, report, judge)
