@@ -190,6 +190,24 @@ fn each_transport_tells_unanswered_calls_from_slow_and_late_ones() {
 }
 
 #[test]
+fn an_answer_counts_even_if_its_caller_is_killed_as_it_arrives() {
+    for (transport, arrival) in [("rpc", 1.08), ("urpc", 1.04), ("rpcq", 1.08)] {
+        let workspace = Workspace::with(&format!(
+            "{HEAD} local rpc = require 'splay.{transport}'
+            check.always('it', function() return true end)
+            function get() events.sleep(1) end
+            events.run(function()
+              rpc.server(job.me)
+              if job.position == 2 and misc.time() == job.started then rpc.call(job.nodes[1], 'get') end
+            end)"
+        ));
+        workspace.write("faults", &format!("at {arrival}s restart {{2}} before step 1"));
+        splay(&workspace, "sim app.lua -n2 --for=9s --latency=20ms --faults=faults").ended(0);
+        assert_eq!(verdict(&workspace.summary()["checks"][0]), "held", "{transport}");
+    }
+}
+
+#[test]
 fn an_exploration_shows_the_evidence_of_its_fullest_run() {
     let workspace = Workspace::with(&format!(
         "{HEAD} local messages, h = require 'splay.messages', check.history('it', 'register')

@@ -40,10 +40,11 @@ pub(super) fn begin(cx: &Ctx, thread: ThreadId, stack: Stack, call: i32) {
     stack.pop(1);
 }
 
-/// A thread's call is over, and has got this far.
+/// A thread's call is over, and has got this far. An answer counts even if the caller is killed as it arrives.
 #[inline]
 pub(super) fn end(cx: &Ctx, thread: ThreadId, progress: CallProgress) {
     if cx.totals.checks.follows_calls.get()
+        && (progress == CallProgress::Answered || !cx.is_muted())
         && let Some(name) =
             cx.existing_extension::<OpenCalls>().and_then(|open| open.0.borrow_mut().remove(&thread))
     {
@@ -61,9 +62,7 @@ fn advance(cx: &Ctx, name: &[u8], progress: CallProgress) -> bool {
     }
     functions.insert(name.to_vec(), progress);
     drop(functions);
-    cx.report_coverage(CoverageReport::Called {
-        function: String::from_utf8_lossy(name).into_owned(),
-        progress,
-    });
+    let called = CoverageReport::Called { function: String::from_utf8_lossy(name).into_owned(), progress };
+    cx.report_coverage_even_if_killed(called);
     progress != CallProgress::Answered
 }

@@ -116,6 +116,13 @@ impl Ctx {
         self.report_check(CheckReport::Coverage(report));
     }
 
+    /// For news that the worker only reports once, and that the instance's death doesn't undo.
+    pub(crate) fn report_coverage_even_if_killed(&self, report: CoverageReport) {
+        let (instance, at) = (self.number(), self.driver().wall());
+        let check = Box::new(CheckReport::Coverage(report));
+        (self.setup.sink.borrow_mut())(Report::Check { instance, at, check });
+    }
+
     /// Reports the stage of a check, unless that is no news.
     pub(crate) fn report_stage(&self, name: String, kind: CheckKind, stage: CheckStage) {
         if self.is_muted() {
