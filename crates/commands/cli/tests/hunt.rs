@@ -18,6 +18,7 @@ mod stepping;
 mod subject;
 mod twins;
 mod verdicts;
+mod writers;
 
 use crate::support::{Outcome, Workspace};
 use serde_json::Value;

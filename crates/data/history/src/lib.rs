@@ -30,7 +30,7 @@ pub use model::Model;
 pub use tally::{Tally, has_session_order, reads_after_writes};
 pub use verdict::{Budget, Verdict, Violation};
 
-pub use value::{show, show_key};
+pub use value::{is_identifier, quote, show, show_key};
 
 /// A value of an operation in the encoding of `splay.benc`; nil is empty.
 pub type Value = std::sync::Arc<[u8]>;

@@ -184,7 +184,8 @@ pub(crate) fn show_name(value: &[u8]) -> String {
     }
 }
 
-fn is_identifier(name: &[u8]) -> bool {
+/// Whether Lua accepts it as a field's name, without brackets.
+pub fn is_identifier(name: &[u8]) -> bool {
     const KEYWORDS: &str = "and break do else elseif end false for function goto if in local nil not or \
                             repeat return then true until while";
     name.first().is_some_and(|first| !first.is_ascii_digit())
@@ -192,7 +193,8 @@ fn is_identifier(name: &[u8]) -> bool {
         && !KEYWORDS.split(' ').any(|keyword| keyword.as_bytes() == name)
 }
 
-fn quote(bytes: &[u8]) -> String {
+/// A string as a Lua literal.
+pub fn quote(bytes: &[u8]) -> String {
     let escaped = |bytes: &[u8]| bytes.iter().map(|byte| format!("\\{byte:03}")).collect::<String>();
     let mut literal = String::from('"');
     for chunk in bytes.utf8_chunks() {

@@ -16,14 +16,14 @@ fn hunt(program: &str, faults: &str, arguments: &[&str]) -> Value {
 }
 
 /// The lines without their times.
-fn explain(program: &str, faults: &str, arguments: &[&str]) -> Vec<String> {
+pub fn explain(program: &str, faults: &str, arguments: &[&str]) -> Vec<String> {
     let violation = hunt(program, faults, arguments);
     let lines = violation["messages"].as_array().unwrap().iter();
     lines.map(|line| line.as_str().unwrap().split_once(" s  ").unwrap().1.to_owned()).collect()
 }
 
 #[track_caller]
-fn assert_has(lines: &[String], start: &str, end: &str) {
+pub fn assert_has(lines: &[String], start: &str, end: &str) {
     assert!(
         lines.iter().any(|line| line.starts_with(start) && line.ends_with(end)),
         "{start} {end}: {lines:#?}"

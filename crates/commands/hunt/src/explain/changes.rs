@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use splay_overlay_svg::svg::shortened;
-use splay_runtime::vm::inspection::data_flow::{SourceLine, Trigger, Value};
+use splay_runtime::vm::inspection::data_flow::{Activation, SourceLine, Trigger, Value};
 
 use super::aftermath::Aftermath;
 use super::checked::{Checked, variable_of};
@@ -68,6 +68,12 @@ impl Changes {
     fn add_objection(&mut self, trace: &Trace, objection: &Objection) {
         let Some(event) = objection.event() else { return };
         self.objected.insert(event);
+        if objection.is_ambiguous() {
+            let Activation { instance, at, .. } = *trace.event(event);
+            let change = shortened(&objection.texts.join(", "), MAX_CHANGE_CHARS);
+            let text = format!("{instance} now exposes {change}");
+            return self.remarks.push(Remark { at, nodes: vec![instance], text, is_conclusion: true });
+        }
         for text in &objection.texts {
             self.add(event, text);
         }

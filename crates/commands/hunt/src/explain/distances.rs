@@ -12,6 +12,7 @@ use super::aftermath::Aftermath;
 use super::checked::Checked;
 use super::landmarks::Past;
 use super::lines::{Item, is_single_drop};
+use super::pauses::waiting_messages;
 use super::routine::Routine;
 use super::slice::Objection;
 use super::story::Story;
@@ -70,6 +71,10 @@ const INTERRUPTION: Duration = Duration::from_millis(10);
 
 /// Kinds of lost messages that are candidates, at most.
 const MAX_LOST_KINDS: usize = 3;
+
+/// The writes behind failing reads and the messages that waited come before all other lines, up to these numbers.
+const MAX_READ_WRITES: usize = 6;
+const MAX_WAITING: usize = 3;
 
 /// An event or a lost message that may get a line.
 pub struct Candidate {
@@ -132,6 +137,7 @@ pub fn candidates(
             .flat_map(|objection| &objection.points)
             .for_each(|&point| walk.add_point(0, point)),
     }
+    let mut required = walk.add_failing_reads(story);
     walk.add_story(story);
     walk.add_aftermath(aftermath, story);
     walk.add_interrupted(found.at);
@@ -159,8 +165,18 @@ pub fn candidates(
     if verdict.is_none() && !story.follows_update {
         walk.add_landmarks(found, objections, &own_items(&reached));
     }
-    for &(event, distance) in walk.landmarks.iter().rev() {
-        let landmark = Item::Event(event);
+    let waiting = waiting_messages(trace, found.at, &own_items(&reached));
+    if !waiting.is_empty() {
+        required.extend(objections.first().and_then(Objection::event).map(Item::Event));
+    }
+    for item in waiting.into_iter().take(MAX_WAITING) {
+        if let Item::Event(event) = item {
+            walk.mentioned.insert(event);
+        }
+        required.push(item);
+    }
+    let landmarks = walk.landmarks.iter().map(|&(event, distance)| (Item::Event(event), distance));
+    for (landmark, distance) in required.into_iter().map(|item| (item, 0)).chain(landmarks).rev() {
         let before =
             reached.iter().position(|(item, _)| *item == landmark).map(|index| reached.remove(index).1);
         reached.insert(0, (landmark, distance.min(before.unwrap_or(distance))));
@@ -226,8 +242,28 @@ impl Walk<'_> {
         );
     }
 
+    /// Returns the events of the failing reads, each followed by the writes of its values.
+    fn add_failing_reads(&mut self, story: &Story) -> Vec<Item> {
+        let (trace, mut items) = (self.trace, Vec::new());
+        let writes = story
+            .reads
+            .iter()
+            .flat_map(|read| read.writes(trace).into_iter().map(move |write| (read, write)));
+        for (read, write) in writes.take(MAX_READ_WRITES) {
+            let point = trace.write(write).point;
+            self.add_write(write);
+            self.mentioned.insert(point.activation as usize);
+            self.add_point(TO_CONTEXT, point);
+            items.extend([read.end(), point].map(|point| Item::Event(point.activation as usize)));
+        }
+        items
+    }
+
     fn add_story(&mut self, story: &Story) {
         self.landmarks.extend(story.receipts.iter().map(|&event| (event, TO_LANDMARK)));
+        for objection in story.objections.iter().filter(|objection| objection.is_ambiguous()) {
+            objection.suspects.iter().for_each(|&write| self.add_write(write));
+        }
         for &write in &story.writes {
             let point = self.trace.write(write).point;
             self.add_write(write);

@@ -71,7 +71,7 @@ impl<'a> Outline<'a> {
             let index = self.entries.len();
             self.entries.push(Entry { parent, label, key, value, children: Vec::new(), end: 0 });
             if let Some(inner) = value.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) {
-                self.entries[index].children = self.add_entries(inner, Some(index));
+                self.entries[index].children = self.add_entries(inner.trim(), Some(index));
             }
             self.entries[index].end = self.entries.len();
             added.push(index);
@@ -88,6 +88,11 @@ impl<'a> Outline<'a> {
             entry.label.is_none() && entry.value == quoted
         };
         keyed.chain(all.filter(is_string)).collect()
+    }
+
+    /// Its values at any depth, apart from tables that have entries.
+    pub fn plain_values(&self) -> impl Iterator<Item = &'a str> {
+        self.entries.iter().filter(|entry| entry.children.is_empty()).map(|entry| entry.value)
     }
 
     pub fn mentions(&self, key: &str) -> bool {

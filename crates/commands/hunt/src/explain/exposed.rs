@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use splay_runtime::codec::benc::{Items, Value, read_node, write_integer};
+use splay_runtime::text::is_identifier;
 use splay_simulator::dissect::payload::show_value;
 
 use super::paths::field_name;
@@ -161,11 +162,8 @@ impl FieldChange {
     fn written_keys(&self) -> Vec<String> {
         let key = |(_, key): &Key| {
             let text = shown(key);
-            let is_word = |name: &&str| {
-                name.starts_with(char::is_alphabetic)
-                    && name.chars().all(|one| one.is_alphanumeric() || one == '_')
-            };
-            let word = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).filter(is_word);
+            let word = text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+            let word = word.filter(|word| is_identifier(word.as_bytes()));
             word.map_or_else(|| format!("[{text}]"), |word| format!(".{word}"))
         };
         self.path.iter().map(key).collect()

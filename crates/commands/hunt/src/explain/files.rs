@@ -7,6 +7,7 @@ use splay_drivers::disk::{FileLoss, LostChange};
 use splay_drivers::driver::FileChange;
 use splay_overlay_svg::svg::shortened;
 use splay_runtime::codec::benc::skip;
+use splay_runtime::text::quote;
 use splay_runtime::vm::inspection::data_flow::{Effect, EffectKind, Trigger};
 
 use super::checked::variable_of;
@@ -74,7 +75,7 @@ fn loss_text(trace: &Trace, at: Duration, node: u32, FileLoss { file, change }: 
 
 fn quoted(bytes: &[u8]) -> String {
     let omitted = bytes.len().saturating_sub(MAX_SHOWN_BYTES);
-    format!("\"{}{}\"", if omitted > 0 { "…" } else { "" }, bytes[omitted..].escape_ascii())
+    quote(&[if omitted > 0 { "…".as_bytes() } else { b"" }, &bytes[omitted..]].concat())
 }
 
 /// A node's changes to its files up to a crash. The restart may follow within the same instant, and is left out.

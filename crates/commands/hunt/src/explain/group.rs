@@ -8,6 +8,7 @@ use splay_runtime::vm::inspection::data_flow::SourceLine;
 use splay_viewer::explanation::{ExplanationLine, LineKind};
 
 use super::lines::{Item, MAX_CHANGE_CHARS, READ, message_text};
+use super::pauses::has_waited;
 use super::rounds::{is_equal, other_votes, round_of};
 use super::trace::{Message, Trace, whole_microseconds};
 
@@ -31,9 +32,14 @@ impl<'a> Arrival<'a> {
         matches!(self.item, Item::Event(event) if trace.is_duplicate(event))
     }
 
+    fn is_waiting(&self) -> bool {
+        matches!(self.item, Item::Waiting(_))
+    }
+
     fn is_late(&self, trace: &Trace) -> bool {
         let is_delayed = self.message.is_faulted && !trace.duplicated.contains(&self.message.packet);
         self.message.arrives.is_some_and(|arrives| is_delayed || self.at > arrives + ROUND)
+            || has_waited(trace, self.message)
     }
 }
 
@@ -87,6 +93,7 @@ impl<'a> Group<'a> {
             && is_equal(first.message, message, trace)
             && (message.arrives.is_some()
                 || trace.later_arrival(first.message) == trace.later_arrival(message))
+            && first.is_waiting() == arrival.is_waiting()
             && first.is_duplicate(trace) == arrival.is_duplicate(trace);
         let is_of_broadcast = |other: &Message| {
             (other.from, other.sent) == (message.from, message.sent) && other.to != message.to
@@ -152,6 +159,7 @@ impl<'a> Group<'a> {
                 Some(at) => format!(" is lost, and TCP delivers it at {}", seconds(at)),
                 None => " is lost".to_owned(),
             },
+            _ if first.is_waiting() => " waits at the paused node".to_owned(),
             _ if arrivals.iter().all(|arrival| arrival.is_duplicate(trace)) => " arrives again".to_owned(),
             Some(late) if has_one_sender => format!(", sent at {}", seconds(late.sent)),
             Some(late) => format!(", sent at {} by {}", seconds(late.sent), late.from),

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use splay_overlay_svg::svg::shortened;
+use splay_runtime::text::number_literal;
 use splay_runtime::vm::inspection::data_flow::{FailedCall, Trigger, Value, Write};
 use splay_simulator::EPOCH;
 use splay_simulator::causes::PacketNumber;
@@ -45,6 +46,8 @@ const MIN_VALUE_CHARS: usize = 3;
 pub enum Item {
     Event(EventId),
     Lost(PacketNumber),
+    /// It has arrived at a paused node, which hasn't received it yet.
+    Waiting(PacketNumber),
 }
 
 impl Item {
@@ -52,7 +55,7 @@ impl Item {
     pub fn message(self, trace: &Trace) -> Option<&Message> {
         match self {
             Item::Event(event) => trace.received(event),
-            Item::Lost(packet) => Some(trace.message(packet)),
+            Item::Lost(packet) | Item::Waiting(packet) => Some(trace.message(packet)),
         }
     }
 
@@ -60,13 +63,14 @@ impl Item {
         match self {
             Item::Event(event) => trace.event(event).at,
             Item::Lost(packet) => trace.message(packet).sent,
+            Item::Waiting(packet) => trace.message(packet).arrives.unwrap_or_default(),
         }
     }
 
     pub fn order(self, trace: &Trace) -> (Duration, u64, u32) {
         match self {
             Item::Event(event) => trace.order(event),
-            Item::Lost(_) => (self.at(trace), u64::MAX, 0),
+            Item::Lost(_) | Item::Waiting(_) => (self.at(trace), u64::MAX, 0),
         }
     }
 }
@@ -94,6 +98,7 @@ pub fn is_telling(value: &str) -> bool {
 fn number_text(number: f64) -> String {
     let since_start = number - EPOCH.as_secs_f64();
     match number.fract() {
+        _ if !number.is_finite() => number_literal(number),
         0.0 => number.to_string(),
         _ if (0.0..MAX_RUN_SECONDS).contains(&since_start) => format!("{since_start:.3} s"),
         _ => ((number * 1e4).round() / 1e4).to_string(),

@@ -3,6 +3,7 @@
 //! `aftermath.rs` the messages that failed to repair a difference, and `lines.rs` their words. `group.rs` makes one line of a
 //! broadcast, or of a round that `rounds.rs` finds. `difference.rs` compares the lines with the nearest run that passes, and
 //! `diagram.rs` draws them. `updates.rs` finds the update that a set or counter got wrong, and `files.rs` what a crash has lost.
+//! `reads.rs` and `pauses.rs` find the lines that are never left out: the write behind a failing read, and a message that waited.
 
 mod aftermath;
 mod changes;
@@ -17,6 +18,8 @@ mod group;
 mod landmarks;
 mod lines;
 mod paths;
+mod pauses;
+mod reads;
 mod rounds;
 mod routine;
 mod slice;

@@ -10,8 +10,6 @@
 //! Code that goes on after a socket's `connect` or a wait for the disk is attributed to the preceding event.
 //! A lost request for a connection has no line and is no fault event; only its fault shows.
 
-use std::time::Duration;
-
 use splay_report::checks::CheckKind;
 use splay_runtime::vm::inspection::data_flow::Point;
 use splay_simulator::causes::PacketNumber;
@@ -23,8 +21,9 @@ use super::checked::Checked;
 use super::distances::{Candidate, candidates};
 use super::files;
 use super::lines::{Item, lines};
+use super::reads::{self, FailingRead};
 use super::story::Story;
-use super::trace::{EventId, Message, Trace, end_of, whole_microseconds};
+use super::trace::{EventId, Message, Trace};
 use super::verdict::Verdict;
 use crate::monitor::FoundViolation;
 
@@ -41,18 +40,24 @@ const MAX_DISTANCE_FROM_UPDATE: u32 = 3;
 /// A part of a run to which a check objects.
 #[derive(Default)]
 pub struct Objection {
-    /// The points that have made it, the latest first.
+    /// The point that has made it. If there are several, the latest first, any of them may have.
     pub points: Vec<Point>,
     /// Such as `log[4] = "a"` or `get(x) -> 1`.
     pub texts: Vec<String>,
     /// For a change of an exposed state: the keys of its field, and the write behind it if that is known.
     pub field: Vec<String>,
     pub write: Option<u32>,
+    /// The writes that may have made the change.
+    pub suspects: Vec<u32>,
 }
 
 impl Objection {
-    fn new(points: impl IntoIterator<Item = Point>, texts: Vec<String>) -> Objection {
+    pub fn new(points: impl IntoIterator<Item = Point>, texts: Vec<String>) -> Objection {
         Objection { points: points.into_iter().collect(), texts, ..Objection::default() }
+    }
+
+    pub fn is_ambiguous(&self) -> bool {
+        self.points.len() > 1
     }
 
     /// The latest event that has made it.
@@ -72,7 +77,7 @@ pub fn select(
         let objection = |&answer| Objection::new([answer], verdict.texts(answer));
         story.objections = verdict.answers.iter().map(objection).collect();
     } else if story.objections.is_empty() {
-        story.objections = other_objections(trace, found);
+        (story.objections, story.reads) = other_objections(trace, found);
     }
     let checked = Checked::of(trace, found, &story.objections);
     // A set or counter can also be wrong at once, before any message could repair it.
@@ -143,19 +148,12 @@ fn distance(trace: &Trace, candidate: &Candidate, shown: &[&Message]) -> u32 {
 }
 
 /// The operations of a history, the point at which a check of one instance has failed, or the last event of a failed instance.
-fn other_objections(trace: &Trace, found: &FoundViolation) -> Vec<Objection> {
-    let last_of = |node, at| trace.last_events(node, at).first().copied().map(end_of);
-    let operation = |(node, at, text): &(u32, Duration, String)| {
-        let is_it = |point: &&Point| {
-            let event = trace.event(point.activation as usize);
-            (event.instance, event.at) == (*node, whole_microseconds(*at))
-        };
-        let point = trace.flow.operations.iter().find(is_it).copied().or_else(|| last_of(*node, *at));
-        Objection::new(point, vec![text.clone()])
-    };
+fn other_objections(trace: &Trace, found: &FoundViolation) -> (Vec<Objection>, Vec<FailingRead>) {
     if !found.operations.is_empty() {
-        return found.operations.iter().map(operation).collect();
+        return reads::of_history(trace, found);
     }
-    let point = trace.check_of(found).map(|check| check.point).or_else(|| last_of(found.instance?, found.at));
-    vec![Objection::new(point, Vec::new())]
+    let check = trace.check_of(found).map(|check| check.point);
+    let point = check.or_else(|| trace.last_point(found.instance?, found.at));
+    let read = point.and_then(|point| FailingRead::of_reason(trace, point, &found.message));
+    (vec![Objection::new(point, Vec::new())], read.into_iter().collect())
 }

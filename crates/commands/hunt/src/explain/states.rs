@@ -318,13 +318,23 @@ pub fn objections(trace: &Trace, exposure: &Exposure, changes: &[FieldChange]) -
             .iter()
             .copied()
             .max_by_key(|&write| (likeness(write), trace.write(write).point.instruction));
-        let points = match best {
-            Some(write) => vec![trace.write(write).point],
+        // Entries of one table add up, as in a count, so the last one has made the change. Other variables are rivals.
+        let is_rival = |best: u32, other: u32| {
+            let [one, another] = [best, other].map(|write| trace.write(write));
+            likeness(best) == likeness(other)
+                && one.point.activation != another.point.activation
+                && variable_of(one).first() != variable_of(another).first()
+        };
+        let rivals =
+            candidates.iter().copied().filter(|&other| best.is_some_and(|best| is_rival(best, other)));
+        let suspects: Vec<u32> = best.into_iter().chain(rivals).collect();
+        let points: Vec<_> = match best {
+            Some(_) => suspects.iter().map(|&write| trace.write(write).point).collect(),
             None => events.iter().copied().map(end_of).collect(),
         };
         // A mere guess would name the wrong line of the program.
-        let write = best.filter(|&write| likeness(write) > 0 || candidates.len() == 1);
-        objections.push(Objection { points, texts: vec![change.to_string()], field, write });
+        let write = best.filter(|&write| points.len() == 1 && (likeness(write) > 0 || candidates.len() == 1));
+        objections.push(Objection { points, texts: vec![change.to_string()], field, write, suspects });
     }
     objections
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use splay_runtime::vm::inspection::data_flow::{Trigger, Write};
 
 use super::checked::variable_of;
+use super::reads::FailingRead;
 use super::slice::Objection;
 use super::subject::table_in;
 use super::trace::{EventId, Trace};
@@ -32,6 +33,7 @@ pub struct Remark {
 #[derive(Default)]
 pub struct Story {
     pub objections: Vec<Objection>,
+    pub reads: Vec<FailingRead>,
     pub remarks: Vec<Remark>,
     /// Assignments that get a line, as indices of the flow's writes.
     pub writes: Vec<u32>,

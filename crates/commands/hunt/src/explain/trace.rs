@@ -258,6 +258,7 @@ impl Trace {
         let since_start = |at: &mut Duration| *at = whole_microseconds(at.saturating_sub(EPOCH));
         self.faults.iter_mut().for_each(|fault| fault.from = whole_microseconds(fault.from));
         flow.exposures.iter_mut().for_each(|exposure| since_start(&mut exposure.at));
+        flow.operations.iter_mut().for_each(|operation| since_start(&mut operation.at));
         for (id, activation) in flow.activations.iter_mut().enumerate() {
             since_start(&mut activation.at);
             activation.continued.iter_mut().for_each(since_start);
@@ -390,6 +391,11 @@ impl Trace {
         events.retain(|&id| Some(self.event(id).last_run(until)) == last);
         events.sort_by_key(|&id| std::cmp::Reverse(self.order(id)));
         events
+    }
+
+    /// The end of a node's last event up to a time.
+    pub fn last_point(&self, node: u32, until: Duration) -> Option<Point> {
+        self.last_events(node, until).first().copied().map(end_of)
     }
 
     /// The last message that a node has received up to a time.

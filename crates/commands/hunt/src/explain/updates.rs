@@ -109,7 +109,7 @@ impl Replica<'_> {
             points: vec![update.begin.point],
             texts: vec![call],
             field,
-            write: None,
+            ..Objection::default()
         });
     }
 

@@ -252,6 +252,7 @@ impl RunMonitor {
                     is_of_nodes: fault.is_of_nodes(),
                     twins: fault.twin_pairs(population),
                     is_crash: matches!(fault, Fault::Crash { .. } | Fault::Leave(..)),
+                    is_pause: matches!(fault, Fault::Pause(_)),
                     is_churn: fault.is_churn(),
                 });
             }

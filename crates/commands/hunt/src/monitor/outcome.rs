@@ -131,6 +131,8 @@ pub struct FaultPeriod {
     pub twins: Vec<(u32, u32)>,
     /// Its nodes are down meanwhile.
     pub is_crash: bool,
+    #[serde(default)]
+    pub is_pause: bool,
     /// It is a join or a leave. A leave lasts until its node joins again.
     pub is_churn: bool,
 }

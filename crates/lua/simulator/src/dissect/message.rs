@@ -5,7 +5,7 @@ use std::fmt::Write;
 use splay_model::message_kind;
 use splay_runtime::codec::llenc::unframed;
 use splay_runtime::codec::message::{Reader, Token};
-use splay_runtime::text::opaque_text;
+use splay_runtime::text::{is_identifier, number_literal, opaque_text, quote};
 
 /// Deeper tables are no message of a program.
 const MAX_DEPTH: usize = 256;
@@ -50,7 +50,7 @@ fn show_entries(
         text.push_str(if index > 0 { ", " } else { "" });
         if has_keys {
             match reader.token().ok()? {
-                Token::Bytes(name) if message_kind::is_name(name) => {
+                Token::Bytes(name) if is_identifier(name) => {
                     write!(text, "{} = ", name.escape_ascii()).ok()?
                 }
                 key => {
@@ -69,10 +69,10 @@ fn show_value(token: Token<'_>, reader: &mut Reader<'_>, depth: usize, text: &mu
     match token {
         Token::Nil => write!(text, "nil"),
         Token::Boolean(truth) => write!(text, "{truth}"),
-        Token::Number(number) => write!(text, "{number}"),
+        Token::Number(number) => write!(text, "{}", number_literal(number)),
         Token::Bytes(bytes) => match opaque_text(bytes) {
             Some(opaque) => write!(text, "{opaque}"),
-            None => write!(text, "\"{}\"", bytes.escape_ascii()),
+            None => write!(text, "{}", quote(bytes)),
         },
         Token::Node(address) => write!(text, "{address}"),
         Token::Array(_) | Token::Map(_) | Token::View { .. } if depth == MAX_DEPTH => return None,

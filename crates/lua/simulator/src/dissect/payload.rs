@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use splay_runtime::codec::benc::{Items, Reader, Value, read_node, skip};
+use splay_runtime::text::{is_identifier, number_literal, quote};
 
 use crate::dissect::message::OneWayMessage;
 use crate::dissect::transfers;
@@ -85,7 +86,7 @@ fn show_table(bytes: &[u8], text: &mut String) -> bool {
         if index > 0 && (is_key || !has_keys) {
             text.push_str(", ");
         }
-        match item.as_bytes() {
+        match item.as_bytes().filter(|name| is_identifier(name)) {
             Some(name) if is_key => text.push_str(&format!("{} = ", name.escape_ascii())),
             None if is_key => {
                 text.push('[');
@@ -107,9 +108,9 @@ pub fn show_value(value: Value<'_>, text: &mut String) {
             text.push('?');
         }
     } else if let Some(bytes) = value.as_bytes() {
-        let _ = write!(text, "\"{}\"", bytes.escape_ascii());
+        text.push_str(&quote(bytes));
     } else if let Some(number) = value.as_number() {
-        let _ = write!(text, "{number}");
+        text.push_str(&number_literal(number));
     } else if let Some(truth) = value.as_bool() {
         let _ = write!(text, "{truth}");
     } else {

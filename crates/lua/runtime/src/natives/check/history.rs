@@ -69,7 +69,7 @@ native! {
         model.accepts(&name, &arguments).map_err(|error| error.to_string())?;
         let phase = Phase::Invoke { name, arguments };
         cx.totals.checks.clients.borrow_mut().insert(cx.number());
-        cx.trace_operation();
+        cx.trace_operation(&history, number, &phase);
         cx.report_check(CheckReport::Operation { history, model, level, session, number, phase });
         Ok(Return::Values(0))
     }
@@ -87,7 +87,7 @@ native! {
             b"fail" => Phase::Fail,
             _ => Phase::Info,
         };
-        cx.trace_operation();
+        cx.trace_operation(&history, number, &phase);
         cx.report_check(CheckReport::Operation { history, model, level, session: None, number, phase });
         Ok(Return::Values(0))
     }

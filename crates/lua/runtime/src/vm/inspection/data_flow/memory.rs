@@ -1,17 +1,17 @@
-//! The last writer of each register, upvalue and field of one instance. Native code writes unseen, and the collector reuses
-//! addresses, so a writer counts only while the place still has the value that it wrote.
+//! The last writer of each variable and field of one instance. Native code writes to tables unseen, and the collector reuses
+//! addresses, so a field's writer counts only while the field still has the value that it wrote.
 
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::rc::Rc;
 use std::sync::LazyLock;
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
 use splay_drivers::driver::Cause;
 use splay_scheduler::threads::ThreadId;
 
 use super::source::{SourceLine, line_number};
 use super::texts::{contents_of, field_name, text, value_of};
+use super::variables::{Variable, Variables};
 use super::{Call, DataFlow, FailedCall, Point, Read, ReadKind, ResultRead, Trigger, Write};
 use crate::vm::instance::open_heap;
 use crate::vm::loading::libraries::is_library;
@@ -55,10 +55,10 @@ pub(super) enum Code {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Writer {
-    point: Point,
+pub(super) struct Writer {
+    pub point: Point,
     line: Option<SourceLine>,
-    /// The [identity](Slot::identity) of the value. Registers need none, because all their writes are seen.
+    /// The [identity](Slot::identity) of the value. Local variables need none, because all their writes are seen.
     value: u64,
     /// Its index in [`DataFlow::writes`], after the first read by another activation.
     write: Option<u32>,
@@ -99,11 +99,7 @@ pub(super) struct Memory {
     /// By the address of a chunk's name: its index in [`DataFlow::files`].
     files: FxHashMap<usize, u32>,
     codes: FxHashMap<usize, Code>,
-    /// By coroutine, and by position in its stack.
-    registers: FxHashMap<usize, Vec<Option<Writer>>>,
-    upvalues: FxHashMap<usize, Writer>,
-    /// The upvalues that the start has made.
-    file_locals: FxHashSet<usize>,
+    variables: Variables,
     /// Each with the activation of its reader.
     result_reads: VecDeque<(u32, ResultRead)>,
     /// The positions of the nodes that global conditions have read last, each after the activation of its reader.
@@ -117,6 +113,8 @@ struct Reader<'a> {
     point: Point,
     line: Option<SourceLine>,
     ignored: Option<u32>,
+    /// The writes of tables that this instruction has added to the flow.
+    new_tables: Vec<(u32, Slot)>,
 }
 
 impl Reader<'_> {
@@ -157,9 +155,24 @@ impl Reader<'_> {
         is_state: bool,
         variable: Option<String>,
     ) -> u32 {
-        let (Writer { point, line, .. }, contents) = (*writer, contents_of(value));
-        self.flow.writes.push(Write { point, line, variable, value: value_of(value), contents, is_state });
-        *writer.write.insert(self.flow.writes.len() as u32 - 1)
+        let (Writer { point, line, .. }, index) = (*writer, self.flow.writes.len() as u32);
+        self.flow.writes.push(Write {
+            point,
+            line,
+            variable,
+            value: value_of(value),
+            contents: None,
+            is_state,
+        });
+        self.new_tables.extend(value.table().map(|_| (index, value)));
+        *writer.write.insert(index)
+    }
+
+    fn read_variable(&mut self, variable: &Variable, value: Slot, name: impl FnOnce() -> Option<String>) {
+        if let Some(mut writer) = variable.writer.get() {
+            self.read(&mut writer, ReadKind::Variable, value, variable.is_state.get(), name);
+            variable.writer.set(Some(writer));
+        }
     }
 }
 
@@ -217,10 +230,14 @@ impl Memory {
             self.line = self.line_of(flow, frame);
             flow.activations[point.activation as usize].last_line = self.line;
         }
-        let reader = &mut Reader { flow, point, line: self.line, ignored: self.ignored };
+        let reader =
+            &mut Reader { flow, point, line: self.line, ignored: self.ignored, new_tables: Vec::new() };
         let follows_last = std::mem::replace(&mut self.last_instruction, frame.address()) + size_of::<u32>();
+        if is_program {
+            self.variables.catch_up(state, frame, reader.writer(Slot::NIL));
+        }
         if let Some(made) = frame.made().filter(|_| follows_last == frame.address()) {
-            self.add_object(reader, made, is_program);
+            self.add_object(at, point, made, is_program);
         }
         if is_program {
             self.last = Some(point);
@@ -263,6 +280,18 @@ impl Memory {
             }
             _ => {}
         }
+        for &(write, table) in &reader.new_tables {
+            let write = &mut reader.flow.writes[write as usize];
+            write.contents = contents_of(table, &|table| !self.has_changed_since(table, write.point));
+        }
+    }
+
+    /// Whether another activation has written to a table after this point.
+    fn has_changed_since(&self, table: Slot, since: Point) -> bool {
+        let is_later = |Writer { point, .. }: &Writer| {
+            point.instruction > since.instruction && point.activation != since.activation
+        };
+        self.tables.get(&table.address()).is_some_and(|record| record.fields.values().any(is_later))
     }
 
     fn line_of(&mut self, flow: &mut DataFlow, frame: Frame<'_>) -> Option<SourceLine> {
@@ -274,22 +303,17 @@ impl Memory {
         Some(SourceLine { file, number: line_number(frame)? })
     }
 
-    /// A new table has no writers. The variables that a new function captures come from its maker.
-    fn add_object(&mut self, reader: &Reader<'_>, made: Slot, is_program: bool) {
+    /// A new table has no writers, and a new function shares the variables that it captures.
+    fn add_object(&mut self, (state, frame): (State, Frame<'_>), point: Point, made: Slot, is_program: bool) {
         match made.function() {
             None if is_program => _ = self.tables.insert(made.address(), TableRecord::default()),
             None => _ = self.tables.remove(&made.address()),
             Some(function) if is_program => {
                 // SAFETY: a register has the function.
                 for &upvalue in unsafe { (*function).upvalues() }.unwrap_or_default() {
-                    // SAFETY: the same.
-                    let new = reader.writer(unsafe { upvalue.value() });
-                    let writer = self.upvalues.entry((&raw const *upvalue).addr()).or_insert(new);
-                    if writer.value != new.value {
-                        *writer = new;
-                    }
-                    if self.steps.get(&0) == Some(&reader.point.activation) {
-                        self.file_locals.insert((&raw const *upvalue).addr());
+                    let variable = self.variables.capture(state, frame, upvalue);
+                    if self.steps.get(&0) == Some(&point.activation) {
+                        variable.is_state.set(true);
                     }
                 }
             }
@@ -298,38 +322,24 @@ impl Memory {
     }
 
     fn follow_registers(&mut self, reader: &mut Reader<'_>, state: State, frame: Frame<'_>) {
-        let (stack, offset) = (self.registers.entry(state.addr()).or_default(), frame.offset());
-        let new = Some(reader.writer(Slot::NIL));
-        let write = |stack: &mut Vec<Option<Writer>>, registers: Range<usize>| {
-            stack.resize(stack.len().max(offset + registers.end), None);
-            stack[offset + registers.start..offset + registers.end].fill(new);
-        };
-        write(stack, frame.arrived());
+        let registers = self.variables.registers(state, frame);
         for register in frame.reads().into_iter().flatten() {
-            if let Some(Some(writer)) = stack.get_mut(offset + register) {
-                let name = || frame.name_of(register).map(text);
-                reader.read(writer, ReadKind::Variable, frame.register(register), false, name);
-            }
             let value = frame.register(register);
+            reader.read_variable(&registers[register], value, || frame.name_of(register).map(text));
             if let Some(record) = value.table().and_then(|table| self.tables.get_mut(&table.addr()))
                 && record.name.is_none()
             {
                 record.name = frame.name_of(register).map(|name| text(name).into());
             }
         }
-        write(stack, frame.writes());
-        // The counter of a loop says nothing about the event that ended the round before.
-        frame.counter().and_then(|counter| stack.get_mut(offset + counter)).map(Option::take);
+        self.variables.assign(state, frame, reader.writer(Slot::NIL));
     }
 
     fn read_upvalue(&mut self, reader: &mut Reader<'_>, upvalue: &Upvalue, name: &[u8]) {
         // SAFETY: the running function has the upvalue.
-        let value = unsafe { upvalue.value() };
-        let address = (&raw const *upvalue).addr();
-        let (writer, is_state) = (self.upvalues.get_mut(&address), self.file_locals.contains(&address));
-        if let Some(writer) = writer.filter(|writer| writer.value == value.identity()) {
-            reader.read(writer, ReadKind::Variable, value, is_state, || Some(text(name)));
-        }
+        let (value, variable) = (unsafe { upvalue.value() }, self.variables.upvalue(upvalue));
+        reader.read_variable(variable, value, || Some(text(name)));
+        let is_state = variable.is_state.get();
         if let Some(record) = self.record_of(value).filter(|record| !record.has_lasting_name) {
             (record.name, record.has_lasting_name) = (Some(text(name).into()), is_state);
         }
@@ -338,7 +348,7 @@ impl Memory {
     fn write_upvalue(&mut self, reader: &Reader<'_>, upvalue: &Upvalue, value: Slot) {
         // SAFETY: the running function has the upvalue.
         if unsafe { upvalue.value() }.identity() != value.identity() {
-            self.upvalues.insert((&raw const *upvalue).addr(), reader.writer(value));
+            self.variables.upvalue(upvalue).writer.set(Some(reader.writer(value)));
         }
     }
 

@@ -6,6 +6,7 @@ mod effects;
 mod memory;
 mod source;
 mod texts;
+mod variables;
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -15,6 +16,7 @@ use std::time::Duration;
 use mlua::ffi;
 use rustc_hash::FxHashMap;
 use splay_drivers::driver::Cause;
+use splay_history::{Phase, show};
 use splay_scheduler::threads::ThreadId;
 
 use crate::host::InstanceNumber;
@@ -144,7 +146,7 @@ pub struct Write {
     /// Such as `votes` or `log[4].value`; `None`: it has no name.
     pub variable: Option<String>,
     pub value: Value,
-    /// For a small table, its entries as its first reader has found them, such as `{term = 2}`.
+    /// For a small table, its entries, such as `{term = 2}`, unless another activation changed them before the first read.
     pub contents: Option<String>,
     /// The name begins with a global or with a local variable of a file: it is state, and no temporary.
     pub is_state: bool,
@@ -193,6 +195,20 @@ pub struct Exposure {
     pub point: Option<Point>,
 }
 
+/// The beginning or the end of an operation of a history.
+#[derive(Debug, Clone)]
+pub struct Operation {
+    pub point: Point,
+    /// Since 1970.
+    pub at: Duration,
+    /// Its history and its number.
+    pub id: (String, u64),
+    /// Only a beginning has it.
+    pub name: Option<String>,
+    /// The arguments or the results, as Lua literals.
+    pub values: Vec<String>,
+}
+
 /// The flow of data in a run. All lists are in the order of time.
 #[derive(Debug, Default)]
 pub struct DataFlow {
@@ -200,8 +216,7 @@ pub struct DataFlow {
     pub writes: Vec<Write>,
     pub exposures: Vec<Exposure>,
     pub violations: Vec<Violation>,
-    /// The points at which operations of histories have begun or ended.
-    pub operations: Vec<Point>,
+    pub operations: Vec<Operation>,
     pub effects: Vec<Effect>,
     /// The names of the program's files, for [`SourceLine`].
     pub files: Vec<String>,
@@ -296,9 +311,19 @@ impl Ctx {
     }
 
     /// Called when an operation of a history begins or ends.
-    pub(crate) fn trace_operation(&self) {
+    pub(crate) fn trace_operation(&self, history: &str, number: u64, phase: &Phase) {
         with_tracer(|tracer| {
-            tracer.flow.operations.extend(tracer.memories.get(&self.number).and_then(|memory| memory.last))
+            let Some(point) = tracer.memories.get(&self.number).and_then(|memory| memory.last) else {
+                return;
+            };
+            let (name, values) = match phase {
+                Phase::Invoke { name, arguments } => (Some(name.clone()), &arguments[..]),
+                Phase::Ok(results) => (None, &results[..]),
+                Phase::Fail | Phase::Info => (None, &[][..]),
+            };
+            let (at, id) = (self.driver().wall(), (history.to_owned(), number));
+            let values = values.iter().map(|value| show(value)).collect();
+            tracer.flow.operations.push(Operation { point, at, id, name, values });
         });
     }
 

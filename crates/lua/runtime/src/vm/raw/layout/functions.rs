@@ -283,6 +283,11 @@ impl Upvalue {
         unsafe { *self.value }
     }
 
+    /// Where the value is: in a stack, until the variable's scope ends.
+    pub(super) fn address(&self) -> usize {
+        self.value.addr()
+    }
+
     /// Whether the variable keeps its value.
     pub fn is_fixed(&self) -> bool {
         self.immutable != 0

@@ -7,8 +7,9 @@ use std::slice;
 
 use splay_luajit::headers::{
     self, ADDVN, ADDVV, BAND, BNOT, BSAR, CALL, CALLM, CALLMT, CALLT, FNEW, FORI, FORL, GGET, GSET, IFORL,
-    ISEQS, ISF, ISFC, ISLT, ISNEP, ISNEV, ISTC, ITERC, KNIL, KPRI, KSTR, LEN, MODNV, MOV, POW, RET1, TDUP,
-    TGETB, TGETR, TGETS, TGETV, TNEW, TSETB, TSETR, TSETS, TSETV, UGET, USETN, USETP, USETS, USETV, VARG,
+    ISEQS, ISF, ISFC, ISLT, ISNEP, ISNEV, ISTC, ITERC, ITERN, JMP, KNIL, KPRI, KSTR, LEN, MODNV, MOV, POW,
+    RET1, TDUP, TGETB, TGETR, TGETS, TGETV, TNEW, TSETB, TSETR, TSETS, TSETV, UCLO, UGET, USETN, USETP,
+    USETS, USETV, VARG,
 };
 
 use super::functions::Prototype;
@@ -79,6 +80,17 @@ impl<'a> Frame<'a> {
         unsafe { self.thread.base.offset_from_unsigned(self.thread.first) }
     }
 
+    /// Its number of registers.
+    pub fn size(&self) -> usize {
+        self.prototype().frame_size()
+    }
+
+    /// The register that an upvalue refers to, if the variable belongs to this frame.
+    pub fn register_of(&self, upvalue: &Upvalue) -> Option<usize> {
+        let register = upvalue.address().checked_sub(self.thread.base.addr())? / size_of::<Slot>();
+        (register < self.size()).then_some(register)
+    }
+
     pub fn register(&self, number: usize) -> Slot {
         assert!(number < self.prototype().frame_size(), "register {number} is outside the frame");
         // SAFETY: the register is in the frame.
@@ -141,12 +153,25 @@ impl<'a> Frame<'a> {
 
     /// The registers that the instruction writes.
     pub fn writes(&self) -> Range<usize> {
-        let (operation, [a, _, _, d]) = self.decode(0);
+        let (operation, [a, b, _, d]) = self.decode(0);
         match operation {
+            // It executes the instruction after it too, so `arrived` never sees its results.
+            ITERN => a..a + b - 1,
             ISTC | ISFC | MOV..=KPRI | UGET | FNEW..=GGET | TGETV..=TGETR | BNOT..=BSAR => a..a + 1,
             KNIL => a..d + 1,
             _ => 0..0,
         }
+    }
+
+    /// The registers whose scope the instruction ends, if closures have captured any of them.
+    pub fn closed(&self) -> Range<usize> {
+        let (operation, [first, ..]) = self.decode(0);
+        if operation == UCLO { first.min(self.size())..self.size() } else { 0..0 }
+    }
+
+    /// Whether the instruction is a jump, or a test that executes the jump after it.
+    pub fn may_jump(&self) -> bool {
+        matches!(self.decode(0).0, ISLT..=ISF | UCLO | JMP)
     }
 
     /// The register of a loop's variable, if the instruction counts it.
