@@ -224,11 +224,18 @@ fn a_message_that_was_handled_too_late_after_a_pause_has_a_line() {
 #[test]
 #[ignore = "full tier: slow"]
 fn a_stale_read_has_its_write_among_many_of_the_same_kind() {
-    for value in ["100 + n", "n", "'v' .. n", "('long'):rep(9) .. n", "{ version = n }"] {
+    for value in [
+        "100 + n",
+        "n",
+        "'v' .. n",
+        "('long'):rep(9) .. n",
+        "{ version = n }",
+        "{ n, 0, 0, 0, 0, 0, 0, 0, 0 }",
+    ] {
         let program = include_str!("explanations/resent_put.lua").replace(r#""v" .. n"#, value);
         let lines = explain(&program, "from 0.2s to 0.201s delay 2s from {2} to {1}", &[]);
         let is_late_copy = |line: &String| {
-            line.starts_with(r#"2 > 1  request(1, "put""#) && line.contains("sent at 0.200 s")
+            line.starts_with(r#"2 > 1  request(1, "put""#) && line.contains("sent at 0.200 s: stored")
         };
         assert!(lines.iter().any(is_late_copy), "{value}: {lines:#?}");
     }

@@ -31,6 +31,8 @@ pub struct Changes {
     pub follows_update: bool,
     /// The events to which the check objects.
     pub objected: BTreeSet<EventId>,
+    /// The writes whose values failing reads have returned.
+    returned: BTreeSet<u32>,
     /// The variables that a text of an event shows, with all their fields.
     covered: Vec<(EventId, Vec<String>)>,
     /// A judge collects the states of all nodes with messages that explain nothing. So only changes of state have lines, also
@@ -50,6 +52,7 @@ impl Changes {
 
     pub fn add_story(&mut self, trace: &Trace, story: &Story) {
         (self.remarks, self.follows_update) = (story.remarks.clone(), story.follows_update);
+        self.returned = story.reads.iter().flat_map(|read| read.writes(trace)).collect();
         for objection in &story.objections {
             self.add_objection(trace, objection);
         }
@@ -119,7 +122,8 @@ impl Changes {
             if is_covered || is_temporary && (self.is_of_verdict || self.follows_update || !own.is_empty()) {
                 continue;
             }
-            if let Some(text) = assignment_text(write, is_checked || self.follows_update) {
+            let is_returned = self.returned.contains(index);
+            if let Some(text) = assignment_text(write, is_checked || is_returned || self.follows_update) {
                 // One event can end a round of a loop and begin the next, whose values don't belong together.
                 let place = match write
                     .line
@@ -138,7 +142,9 @@ impl Changes {
                 if let Some(line) = write.line.filter(|_| is_checked) {
                     self.sources.entry(event).or_insert(line);
                 }
-            } else if let Some(variable) = write.variable.as_ref().filter(|_| self.is_of_verdict) {
+            } else if let Some(variable) =
+                write.variable.as_ref().filter(|_| self.is_of_verdict || is_returned)
+            {
                 self.add(event, &format!("{variable} = {{...}}"));
             }
         }

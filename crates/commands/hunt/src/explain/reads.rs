@@ -101,8 +101,12 @@ impl FailingRead {
             let Some(point) = open.pop_front().filter(|_| found.len() < MAX_WRITES) else { break };
             let event = point.activation as usize;
             let reads = trace.event(event).reads.iter().filter(|read| read.instruction <= point.instruction);
-            let mut writes: Vec<u32> =
-                reads.map(|read| read.write).filter(|&write| self.is_in(trace.write(write))).collect();
+            let mut read = reads.map(|read| read.write);
+            let mut writes: Vec<u32> = read.clone().filter(|&write| self.is_in(trace.write(write))).collect();
+            // The entries of a large table aren't known, so the last one that a sender has read may have the value.
+            if writes.is_empty() && point != self.end {
+                writes.extend(read.rfind(|&write| is_opaque(trace.write(write))));
+            }
             writes.sort_by_key(|&write| Reverse(trace.write(write).point.instruction));
             for index in writes {
                 let write = trace.write(index);
@@ -133,6 +137,10 @@ impl FailingRead {
             .plain_values()
             .any(|written| self.values.iter().any(|value| is_same(written, value)))
     }
+}
+
+fn is_opaque(write: &Write) -> bool {
+    write.is_state && write.value == Value::Object && write.contents.is_none()
 }
 
 /// Unlike in a line, numbers aren't rounded. `None`: a table.
