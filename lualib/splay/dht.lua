@@ -48,7 +48,7 @@ local M = {}
 ---@return string id
 function M.hex_id(what, bits)
   bits = bits or 160
-  if bits < 4 or bits > 160 or bits % 4 ~= 0 then
+  if type(bits) ~= "number" or bits < 4 or bits > 160 or bits % 4 ~= 0 then
     error("an identifier has 4 to 160 bits, a multiple of 4", 2)
   end
   if is_node(what) then what = what.ip .. ":" .. what.port end
@@ -68,7 +68,7 @@ local hex_id = M.hex_id
 ---@return number id
 function M.id(what, bits)
   bits = bits or 40
-  if bits < 1 or bits > 52 or bits % 1 ~= 0 then
+  if type(bits) ~= "number" or bits < 1 or bits > 52 or bits % 1 ~= 0 then
     error("a number has 1 to 52 bits of an identifier", 2)
   end
   local digits = hex_id(what, bits + -bits % 4)
@@ -79,8 +79,11 @@ local number_id = M.id
 local function has_address(value) return is_node(value) and value.ip and value.port end
 
 -- `job.ref` names the seed in a simulation, and the run or the job on the other engines.
-local function name_in_job(node, salt)
+local function name_in_job(node, bits, salt)
   if not has_address(node) then error("a node expected, got " .. type(node), 3) end
+  if bits and type(bits) ~= "number" then
+    error("`bits` must be a number, got " .. type(bits) .. "; the salt is the third argument", 3)
+  end
   local job = base.globals().job
   local separator = salt and " " .. salt or "/"
   return (job and job.ref or "") .. separator .. node.ip .. ":" .. node.port
@@ -99,7 +102,7 @@ end
 ---@param bits integer? identifier length in bits, from 1 to 52; defaults to 40
 ---@param salt string|number? each salt gives the node another, independent identifier
 ---@return number id
-function M.node_id(node, bits, salt) return number_id(name_in_job(node, salt), bits) end
+function M.node_id(node, bits, salt) return number_id(name_in_job(node, bits, salt), bits) end
 
 --- Works like `node_id`, but returns hexadecimal digits.
 ---
@@ -112,7 +115,7 @@ function M.node_id(node, bits, salt) return number_id(name_in_job(node, salt), b
 ---@param bits integer? identifier length in bits, a multiple of 4 up to 160; defaults to 160
 ---@param salt string|number? each salt gives the node another, independent identifier
 ---@return string id
-function M.node_hex_id(node, bits, salt) return hex_id(name_in_job(node, salt), bits) end
+function M.node_hex_id(node, bits, salt) return hex_id(name_in_job(node, bits, salt), bits) end
 
 local node_id, node_hex_id = M.node_id, M.node_hex_id
 

@@ -87,17 +87,20 @@ function M.every(period, f, delay) return core.every(period, f, delay, delay or 
 --- events.wait("timer", 3)  --> true, "expired"
 --- ```
 ---
---- Errors: raises an error if the delay is negative.
+--- Errors: raises an error if the delay is negative, or if you pass arguments for the function.
 ---
 --- Since: 0.8
 ---@param seconds number
 ---@param f function
+---@param ... nil like `every`, it calls the function without arguments
 ---@return function cancel does nothing if the timer has already expired or been cancelled
-function M.after(seconds, f)
+function M.after(seconds, f, ...)
   if type(seconds) ~= "number" or seconds < 0 or seconds ~= seconds then
     error("bad argument #1 to 'after' (a delay of 0 or more seconds expected)", 2)
   elseif type(f) ~= "function" then
     error("bad argument #2 to 'after' (function expected, got " .. type(f) .. ")", 2)
+  elseif select("#", ...) > 0 then
+    error("bad argument #3 to 'after' (timers pass no arguments; use `function() f(x) end`)", 2)
   end
   local cancel
   cancel = core.every(1, function()

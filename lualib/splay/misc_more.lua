@@ -24,7 +24,8 @@ function M.random_string(n)
 end
 
 --- Returns a random number from a distribution, which you write as in a churn script. You can also
---- use `normal` and `poisson`, and numbers without a unit. Times come back as seconds. Each call
+--- use `normal`, which takes `mean` and `sd` (the standard deviation), and `poisson`, which takes a
+--- `mean` of up to a million. Numbers don't need a unit, and times come back as seconds. Each call
 --- uses one number from this instance's `math.random`, so the run's seed decides the result.
 ---
 --- `misc.draw("exponential(mean 500ms)")  --> e.g. 0.3121`

@@ -216,6 +216,10 @@ describe("after", function()
     end
     expect(function() messages.after(1) end).errors("#2 to 'after'")
   end)
+
+  it("rejects arguments for the function", function()
+    expect(function() messages.after(1, print, "arg") end).errors("timers pass no arguments")
+  end)
 end)
 
 describe("reliable links", function()

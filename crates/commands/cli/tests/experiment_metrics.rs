@@ -1,4 +1,4 @@
-//! Tests the metrics that are computed when a file names them, pooled repetitions, and the early end of a sweep, against hand
+//! Tests the metrics that are computed when a file names them, pooled repetitions, and unknown metrics, against hand
 //! counts. `paper/churn.py` recounts them on random inputs.
 
 use crate::experiment_numbers::Study;
@@ -38,6 +38,39 @@ fn a_message_that_never_gets_there_makes_the_mean_infinite() {
     assert!(!study.outcome.err.contains("warning"), "{:#?}", study.outcome);
     experiment(&study.workspace, &["pack", "e.toml"]).ended(0);
     experiment(&study.workspace, &["verify", "e.tar.gz"]).ended(0);
+}
+
+#[test]
+fn messages_that_the_end_of_the_run_cuts_short_cause_a_warning() {
+    for (keys, metric, value, warns) in [
+        // The second message has had 0.5 s, and the first needed 0.9 s.
+        ("for = '5.5s'", "arrival.reached", "0.65", true),
+        ("for = '5.5s'", "arrival.reach90", "inf", true),
+        // The only message is cut short, so no arrival shows how long it needs.
+        ("for = '1.45s'", "arrival.reached", "0.5", true),
+        ("for = '5.5s'", "arrival.reach30", "0.2", false),
+        ("for = '5.5s'\nreach_within = '1s'", "arrival.reached", "1", false),
+        ("for = '2s'", "arrival.reached", "1", false),
+    ] {
+        let keys = format!("instances = 10\n{keys}\ntable = [{{ columns = '{metric}' }}]");
+        let study = Study::run(SPREAD, &keys, &[]).ended(0);
+        assert_eq!(cells(&study, [metric]), [value], "{keys}");
+        let is_warning = |line: &str| line.contains("warning") && line.contains("set `reach_within`");
+        assert_eq!(study.outcome.err.lines().any(is_warning), warns, "{keys}: {:#?}", study.outcome);
+    }
+}
+
+#[test]
+fn a_miswritten_number_in_a_name_gets_a_hint() {
+    for (metric, hint) in [
+        ("arrival.reach0.95", "as in `arrival.reach95` for 95%"),
+        ("arrival.reach0.5.median", "a percentage from 1 to 100"),
+        ("arrival.above20ms", "as in `arrival.above0.02`"),
+        ("arrival.reach95.below1s", "as in `arrival.reach95.below0.02`"),
+    ] {
+        let keys = format!("table = [{{ columns = '{metric}' }}]");
+        Study::run("measure('arrival', 0, 1)", &keys, &[]).ended(4).said(hint);
+    }
 }
 
 #[test]
@@ -132,19 +165,19 @@ fn an_interval_over_repetitions_counts_their_levels() {
 }
 
 #[test]
-fn a_sweep_stops_once_a_metric_is_impossible() {
-    let keys = "seeds = '1-20'\narguments.n = [1, 2]\nplot = [{ x = 'n', y = 'hopz.p90' }]";
+fn a_sweep_warns_early_about_an_unknown_metric_and_fails_at_the_end() {
+    let keys = "seeds = '1-2'\narguments.n = [1, 2]\nplot = [{ x = 'n', y = 'hopz.p90' }]";
     let study = Study::run("measure('hops', 1)", keys, &["--jobs=1"])
         .ended(4)
+        .said("e.toml:4: the first run does not measure `hopz.p90`")
         .said("e.toml:4: no run measures `hopz.p90`");
-    let stored = std::fs::read_dir(study.workspace.path().join("runs/experiments/e/runs")).unwrap().count();
-    assert_eq!(stored, 2, "one run for each set of arguments");
+    assert_eq!(column(&study.workspace, "seed").len(), 4);
 }
 
 #[test]
-fn a_sweep_continues_if_a_later_run_may_compute_the_name() {
-    let program = "if job.total == 3 then measure(p.mode .. '_hops' .. job.total, 1) end";
-    let keys = "instances = [1, 2, 3]\narguments.mode = 'eager'\ntable = [{ columns = 'eager_hops3' }]";
+fn a_sweep_continues_because_a_later_run_may_compute_any_name() {
+    let program = "if job.total == 3 then measure(('spohzyx'):reverse(), 1) end";
+    let keys = "instances = [1, 2, 3]\ntable = [{ columns = 'xyzhops' }]";
     Study::run(program, keys, &["--jobs=1"]).ended(0);
 }
 

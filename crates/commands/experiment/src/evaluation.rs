@@ -289,18 +289,17 @@ fn is_in_a_program(
     name: &str,
 ) -> Result<bool, Failure> {
     let literals = [format!("\"{name}\""), format!("'{name}'")];
-    let sources = program_sources(store, planned, records, false)?;
+    let sources = program_sources(store, planned, records)?;
     Ok(sources
         .iter()
         .any(|source| literals.iter().any(|literal| String::from_utf8_lossy(source).contains(literal))))
 }
 
-/// The Lua files that the runs have loaded. `adds_required`: also those that their programs require only in some cases.
-pub fn program_sources(
+/// The Lua files that the runs have loaded.
+fn program_sources(
     store: &Store,
     planned: &[PlannedRun],
     records: &[RunRecord],
-    adds_required: bool,
 ) -> Result<Vec<Vec<u8>>, Failure> {
     let programs: BTreeMap<_, _> = planned.iter().map(|run| (&run.app, run)).collect();
     let hashes: BTreeSet<&str> = records.iter().map(|record| record.program.as_str()).collect();
@@ -315,7 +314,7 @@ pub fn program_sources(
             }
         }
         // Releases up to 0.4.0 kept no copies.
-        if adds_required || sources.len() == known {
+        if sources.len() == known {
             sources.extend(ProgramFiles::load(app)?.files.into_values());
         }
     }

@@ -64,7 +64,6 @@ mod traffic;
 mod user_metrics;
 mod variant;
 mod verify;
-mod vocabulary;
 mod warnings;
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use crate::metrics::{self, ENGINE, LIVE, Sample, nanoseconds};
 use crate::parts;
 use crate::row::RunRecord;
 use crate::sessions::Session;
-use crate::statistic::{Statistic, percent, rank};
+use crate::statistic::{PER_PERCENT, Statistic, percent, rank};
 use crate::traffic::split_group;
 
 /// The ending of the metric that counts the messages whose time is infinite.
@@ -30,6 +30,10 @@ const STOP_SECONDS: f64 = 0.1;
 /// On real clocks, a publisher measures up to this delay for its own message.
 const OWN_DELAY: f64 = 0.001;
 
+/// A message can only be judged if the run continues for this many times the slowest arrival. Once isn't enough, because the end of
+/// the run also hides the arrivals that would have been slower.
+const SPREADING_MARGIN: i64 = 2;
+
 /// What is derived for each message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reach {
@@ -40,11 +44,15 @@ pub enum Reach {
 }
 
 impl Reach {
-    /// Splits `arrival.reach95` into the recorded measure and what is derived from it.
+    /// Splits `arrival.reach95` into the recorded measure and what is derived from it. A percentage below 1 is rejected, because
+    /// `reach0.95` is almost always meant as 95%.
     pub fn split(name: &str) -> Option<(&str, Reach)> {
         let (measure, ending) = name.rsplit_once(".reach")?;
-        let reach = if ending == "ed" { Reach::Share } else { Reach::Time(percent(ending)?) };
-        (reach != Reach::Time(0)).then_some((measure, reach))
+        if ending == "ed" {
+            return Some((measure, Reach::Share));
+        }
+        let share = percent(ending).filter(|share| *share >= PER_PERCENT)?;
+        Some((measure, Reach::Time(share)))
     }
 
     /// The derived measure that a metric such as `arrival.reach95.median` is about.
@@ -110,6 +118,7 @@ impl<'a> Propagation<'a> {
 
         let mut derived = Derived::default();
         let (mut lacks_publisher, mut lacks_audience) = (false, false);
+        let (mut slowest, mut last_missed) = (0, None);
         for arrivals in self.messages(measure, sessions)? {
             let first = arrivals[0];
             let published = nanoseconds(first.seconds);
@@ -127,14 +136,29 @@ impl<'a> Propagation<'a> {
                 audience.includes(sample.instance, published)
                     && deadline.is_none_or(|deadline| nanoseconds(sample.seconds) <= deadline)
             };
-            let mut values: Vec<f64> = arrivals.iter().filter(counts).map(|sample| sample.value).collect();
+            let mut values = Vec::new();
+            for sample in arrivals.iter().filter(counts) {
+                values.push(sample.value);
+                slowest = slowest.max(nanoseconds(sample.seconds) - published);
+            }
             values.sort_by(f64::total_cmp);
             let value = match reach {
                 Reach::Share => values.len() as f64 / nodes as f64,
                 Reach::Time(share) => values.get(rank(nodes, share) - 1).copied().unwrap_or(f64::INFINITY),
             };
+            if value.is_infinite() || reach == Reach::Share && values.len() < nodes {
+                last_missed = last_missed.max(Some(published));
+            }
             let (seconds, key) = (first.seconds, first.key.clone());
             derived.samples.push(Sample { seconds, value, key, ..Sample::default() });
+        }
+        if within.is_none()
+            && last_missed.is_some_and(|published| end - published <= SPREADING_MARGIN * slowest)
+        {
+            derived.warnings.push(format!(
+                "some messages in `{measure}` count as missing nodes, but may still have been spreading when the run ended; \
+                 set `reach_within` to the time that a message may take, or stop publishing earlier"
+            ));
         }
         if lacks_publisher {
             derived.warnings.push(format!(

@@ -3,7 +3,7 @@
 
 mod recovery;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::{self, File};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
@@ -135,8 +135,6 @@ struct Execution<'a> {
     troubles: BTreeMap<usize, Vec<Trouble>>,
     /// The runs that wait for a machine of the pool.
     unplaced: Vec<(usize, Launch)>,
-    /// The programs with their arguments, until a run of theirs has succeeded.
-    untried: BTreeSet<(&'a PathBuf, &'a Vec<String>)>,
     strikes: Strikes,
     progress: Progress,
     times: RunTimes,
@@ -177,7 +175,6 @@ impl Runner<'_> {
             in_flight: BTreeMap::new(),
             troubles: BTreeMap::new(),
             unplaced: Vec::new(),
-            untried: runs.iter().map(|run| (&run.app, &run.arguments)).collect(),
             strikes: Strikes::default(),
             progress: Progress::new(self.show_progress),
             times: RunTimes::default(),
@@ -337,11 +334,6 @@ impl Execution<'_> {
                 let record = store_run(loaded, planned, &finished, || self.runner.has_result(planned))?;
                 self.count(&record);
                 self.release(run)?;
-                let was_untried =
-                    record.succeeded() && self.untried.remove(&(&planned.app, &planned.arguments));
-                if was_untried && self.untried.is_empty() && self.scheduler.finished() < self.runs.len() {
-                    loaded.refuse_impossible_metrics()?;
-                }
             }
             Action::GiveUp { run, deaths } => {
                 self.count(&store_lost_run(loaded, self.runs[run], deaths, || {

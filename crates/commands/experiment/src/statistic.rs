@@ -5,7 +5,7 @@ use splay_model::statistics::median;
 use crate::interval::mean;
 
 /// The units of a percentile in one percent.
-const PER_PERCENT: u32 = 10_000;
+pub const PER_PERCENT: u32 = 10_000;
 
 /// Parses a percentage such as `99.9` into millionths. It has only one spelling.
 pub fn percent(text: &str) -> Option<u32> {

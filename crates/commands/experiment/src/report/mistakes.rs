@@ -141,7 +141,27 @@ impl Report<'_> {
     }
 }
 
+/// Explains how to write the number in a name such as `delay.above20ms` or `arrival.reach0.95`.
+fn number_hint(name: &str) -> Option<String> {
+    let before_number = |word: &str| {
+        let (measure, rest) = name.rsplit_once(word)?;
+        rest.starts_with(|first: char| first.is_ascii_digit()).then_some(measure)
+    };
+    for word in [".above", ".below"] {
+        if let Some(measure) = before_number(word).filter(|_| Statistic::split(name).is_none()) {
+            return Some(format!(
+                "write a threshold as a plain number in the samples' unit, as in `{measure}{word}0.02` for 20 ms if they're seconds"
+            ));
+        }
+    }
+    let measure = before_number(".reach").filter(|_| Reach::measure_in(name).is_none())?;
+    Some(format!("`reach` takes a percentage from 1 to 100, as in `{measure}.reach95` for 95%"))
+}
+
 fn unknown(who: &str, name: &str, known: &[&str]) -> String {
+    if let Some(hint) = number_hint(name) {
+        return format!("{who} `{name}`; {hint}");
+    }
     match most_similar(name, known.iter().copied()) {
         Some(near) => format!("{who} `{name}`; did you mean `{near}`?"),
         None if known.is_empty() => format!("{who} `{name}`, or anything else"),

@@ -70,8 +70,10 @@ fn parse(text: &str, has_times: bool) -> Result<Distribution, String> {
     }
     let mut parameters = Parameters { given: Vec::new(), has_times, usage: format!("`{name}` takes {form}") };
     for item in list.split(',') {
-        let (key, value) =
-            item.trim().split_once([' ', '\t', '=']).ok_or_else(|| parameters.usage.clone())?;
+        let Some((key, value)) = item.trim().split_once([' ', '\t', '=']) else {
+            let hint = "; put each parameter's name before its value, as in `exponential(mean 50ms)`";
+            return Err(parameters.usage + if name == "quantiles" { "" } else { hint });
+        };
         parameters.given.push((key, value.trim_start_matches([' ', '\t', '='])));
     }
     let cap = parameters.size("cap")?.unwrap_or(f64::INFINITY);
