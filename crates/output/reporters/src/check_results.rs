@@ -12,7 +12,7 @@ use splay_report::{CheckReport, InstanceNumber, VERDICT};
 
 use crate::coverage::Coverage;
 pub use crate::histories::Undecided;
-use crate::histories::{self, HistoryResult, RecordedHistory, Strength};
+use crate::histories::{self, HistoryResult, RecordedHistory, Strength, TimedOperation};
 use crate::machines::MachineClock;
 
 /// Time for the check of a history, if no option says otherwise.
@@ -42,9 +42,9 @@ pub struct Violation {
     /// The instances that it concerns; empty: all.
     #[serde(skip)]
     pub concerned: Vec<InstanceNumber>,
-    /// The ends of the operations that contradict each other, each with its instance and its text.
+    /// The operations that contradict each other.
     #[serde(skip)]
-    pub operations: Vec<(InstanceNumber, Duration, String)>,
+    pub operations: Vec<TimedOperation>,
 }
 
 impl Violation {

@@ -34,6 +34,17 @@ struct HistoryEvent {
     phase: Phase,
 }
 
+/// One of the operations that contradict each other.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimedOperation {
+    pub instance: InstanceNumber,
+    pub began: Duration,
+    /// Equals `began` if it has no answer.
+    pub ended: Duration,
+    /// Such as `get(x) -> 1`.
+    pub text: String,
+}
+
 /// What the instances have reported about one history.
 #[derive(Debug)]
 pub(crate) struct RecordedHistory {
@@ -205,7 +216,7 @@ pub(crate) enum HistoryResult {
     Violated {
         message: String,
         concerned: Vec<InstanceNumber>,
-        operations: Vec<(InstanceNumber, Duration, String)>,
+        operations: Vec<TimedOperation>,
     },
 }
 
@@ -370,26 +381,26 @@ fn judge_in_order(
                     recorded.format(operation, &times)
                 }),
                 concerned: involved.into_iter().collect(),
-                operations: ends_of(&why, &times),
+                operations: timed_operations(&why, &times),
             }
         }
     }
 }
 
-/// The instances and times at which the operations of a violation have ended; an operation without an end counts with its
-/// beginning.
-fn ends_of(why: &splay_history::Violation, times: &[Duration]) -> Vec<(InstanceNumber, Duration, String)> {
+fn timed_operations(why: &splay_history::Violation, times: &[Duration]) -> Vec<TimedOperation> {
     let is_listed = why.contradiction.len() <= MAX_OPERATIONS || why.anomaly.is_some();
     let latest = &why.contradiction[why.contradiction.len().saturating_sub(MAX_OPERATIONS)..];
     let operations = if is_listed { latest } else { &why.unexplained };
-    let end = |operation: &Operation| {
-        let event = operation.answered.unwrap_or(operation.called);
+    let time_of = |event: u64| times.get(event as usize - 1).copied();
+    let timed = |operation: &Operation| {
+        let began = time_of(operation.called)?;
+        let ended = time_of(operation.answered.unwrap_or(operation.called))?;
         let text = call_and_result(operation);
         let begun = text.strip_suffix(" -> unknown").filter(|_| operation.answered.is_none());
         let text = begun.map_or(text.clone(), |call| format!("{call} begins"));
-        Some((operation.client, *times.get(event as usize - 1)?, text))
+        Some(TimedOperation { instance: operation.client, began, ended, text })
     };
-    operations.iter().take(MAX_OPERATIONS).filter_map(end).collect()
+    operations.iter().take(MAX_OPERATIONS).filter_map(timed).collect()
 }
 
 #[cfg(test)]

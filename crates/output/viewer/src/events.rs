@@ -105,7 +105,7 @@ impl Events {
     /// A history is judged at the end of the run, but it was violated when the last of its conflicting operations ended.
     pub fn backdate(&mut self, violations: &[Violation]) {
         for Violation { name, message, operations, .. } in violations {
-            let Some(end) = operations.iter().map(|(_, at, _)| *at).max() else { continue };
+            let Some(end) = operations.iter().map(|operation| operation.ended).max() else { continue };
             let text = violation_text(name, message);
             if let Some(note) = self.violations.iter_mut().find(|note| note.text == text) {
                 note.at = end.as_micros() as u64;

@@ -240,3 +240,11 @@ fn a_stale_read_has_its_write_among_many_of_the_same_kind() {
         assert!(lines.iter().any(is_late_copy), "{value}: {lines:#?}");
     }
 }
+
+/// Reads 3 and 4 return the same value at the same instant. Read 3 overlaps the newer write, so only read 4 is stale.
+#[test]
+fn a_pause_shows_the_messages_of_the_stale_read() {
+    let lines =
+        explain(include_str!("explanations/paused_cache.lua"), "from 1.445s to 3.056s pause {2}", &[]);
+    assert_has(&lines, "2 > 3  got(4, 101)", "read() -> 101");
+}

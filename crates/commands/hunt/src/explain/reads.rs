@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
+use splay_reporters::histories::TimedOperation;
 use splay_runtime::vm::inspection::data_flow::{Operation, Point, Value, Write};
 use splay_simulator::dissect::calls::Content;
 
@@ -33,10 +34,11 @@ pub struct FailingRead {
 /// The operations of a history that contradict each other, and the reads among them, the latest first.
 pub fn of_history(trace: &Trace, found: &FoundViolation) -> (Vec<Objection>, Vec<FailingRead>) {
     let (mut objections, mut reads) = (Vec::new(), Vec::new());
-    for (node, at, text) in &found.operations {
-        let operation = find_operation(trace, *node, *at, text);
-        let point = operation.map(|(_, end)| end.point).or_else(|| trace.last_point(*node, *at));
-        objections.push(Objection::new(point, vec![text.clone()]));
+    for timed in &found.operations {
+        let operation = find_operation(trace, timed);
+        let point =
+            operation.map(|(_, end)| end.point).or_else(|| trace.last_point(timed.instance, timed.ended));
+        objections.push(Objection::new(point, vec![timed.text.clone()]));
         if let Some((begin, end)) = operation.filter(|(_, end)| end.name.is_none() && !end.values.is_empty())
         {
             let results = end.values.join(", ");
@@ -48,13 +50,10 @@ pub fn of_history(trace: &Trace, found: &FoundViolation) -> (Vec<Objection>, Vec
     (objections, reads)
 }
 
-/// The beginning and the end of an operation. Several can end at one instant, as they do after a pause, so their values decide.
-fn find_operation<'a>(
-    trace: &'a Trace,
-    node: u32,
-    at: Duration,
-    text: &str,
-) -> Option<(&'a Operation, &'a Operation)> {
+/// The beginning and the end of an operation. Several can end at one instant, as they do after a pause, so their beginnings and
+/// their values decide.
+fn find_operation<'a>(trace: &'a Trace, timed: &TimedOperation) -> Option<(&'a Operation, &'a Operation)> {
+    let (node, text) = (timed.instance, timed.text.as_str());
     let is_own = |operation: &&Operation| trace.event(operation.point.activation as usize).instance == node;
     let own: Vec<&Operation> = trace.flow.operations.iter().filter(is_own).collect();
     let with_beginning = |index: usize| {
@@ -66,11 +65,12 @@ fn find_operation<'a>(
         let words = begin.name.iter().chain(&begin.values).chain(&end.values);
         (
             end.name.is_some() != text.ends_with(" begins"),
+            begin.at != whole_microseconds(timed.began),
             words.filter(|word| !text.contains(word.trim_matches('"'))).count(),
             end.name.is_none() && !text.ends_with(&format!("-> {}", end.values.join(", "))),
         )
     };
-    let of_instant = (0..own.len()).filter(|&index| own[index].at == whole_microseconds(at));
+    let of_instant = (0..own.len()).filter(|&index| own[index].at == whole_microseconds(timed.ended));
     of_instant.filter_map(with_beginning).min_by_key(mismatch)
 }
 

@@ -9,6 +9,7 @@ use splay_report::Difference;
 use splay_report::checks::{CheckKind, Checks};
 use splay_reporters::attendance::Attendance;
 use splay_reporters::check_results::{Undecided, VerdictState};
+use splay_reporters::histories::TimedOperation;
 
 /// A violated check.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -24,8 +25,8 @@ pub struct FoundViolation {
     pub within: Option<Duration>,
     pub kind: CheckKind,
     pub difference: Option<Difference>,
-    /// For a history: the ends of the operations that contradict each other, each with its instance and its text.
-    pub operations: Vec<(u32, Duration, String)>,
+    /// For a history: the operations that contradict each other.
+    pub operations: Vec<TimedOperation>,
 }
 
 /// Effects of faults in a run. A fault counts by what it changed, not by the duration of its rule.
