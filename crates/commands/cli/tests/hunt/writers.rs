@@ -247,4 +247,5 @@ fn a_pause_shows_the_messages_of_the_stale_read() {
     let lines =
         explain(include_str!("explanations/paused_cache.lua"), "from 1.445s to 3.056s pause {2}", &[]);
     assert_has(&lines, "2 > 3  got(4, 101)", "read() -> 101");
+    assert_has(&lines, "1 > 2  update(2)", "sent at 1.500 s");
 }

@@ -24,7 +24,7 @@ fn has_waited_in(fault: &FaultPeriod, message: &Message) -> bool {
 }
 
 /// For each pause, the latest first, the waiting messages that matter most. `causes` are the items that have led to the violation,
-/// the nearest first. Without any among them, the first message that arrived stands for the others.
+/// the nearest first. If these leave room, the first waiting message of another kind stands for those that came too late to be causes.
 pub fn waiting_messages(trace: &Trace, until: Duration, causes: &[Item]) -> Vec<Item> {
     let mut found = Vec::new();
     for pause in trace.faults.iter().rev().filter(|fault| fault.is_pause && fault.from <= until) {
@@ -34,9 +34,12 @@ pub fn waiting_messages(trace: &Trace, until: Duration, causes: &[Item]) -> Vec<
             item.message(trace).filter(has_waited).is_some_and(|message| kinds.insert(message.kind()))
         };
         found.extend(causes.iter().copied().filter(is_new).take(MAX_KINDS_PER_PAUSE));
-        if kinds.is_empty() {
-            let waiting =
-                trace.messages.iter().filter(has_waited).filter(|message| message.arrives <= Some(until));
+        if kinds.len() < MAX_KINDS_PER_PAUSE {
+            let waiting = trace
+                .messages
+                .iter()
+                .filter(has_waited)
+                .filter(|message| message.arrives <= Some(until) && !kinds.contains(&message.kind()));
             found.extend(
                 waiting.min_by_key(|message| message.arrives).map(|message| item_of(trace, message, until)),
             );
