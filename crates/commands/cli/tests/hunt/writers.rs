@@ -249,3 +249,13 @@ fn a_pause_shows_the_messages_of_the_stale_read() {
     assert_has(&lines, "2 > 3  got(4, 101)", "read() -> 101");
     assert_has(&lines, "1 > 2  update(2)", "sent at 1.500 s");
 }
+
+#[test]
+fn a_small_number_is_not_rounded_to_zero() {
+    let program = sending(
+        "local x = 0
+        function messages.on.set() x = 0.00001 end
+        check.always('zero', function() return x == 0 end)",
+    );
+    assert_has(&explain(&program, "", &["set"]), "1 > 2  set()", "x = 0.00001");
+}

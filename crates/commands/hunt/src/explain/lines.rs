@@ -97,11 +97,14 @@ pub fn is_telling(value: &str) -> bool {
 
 fn number_text(number: f64) -> String {
     let since_start = number - EPOCH.as_secs_f64();
+    let rounded = (number * 1e4).round() / 1e4;
     match number.fract() {
         _ if !number.is_finite() => number_literal(number),
         0.0 => number.to_string(),
         _ if (0.0..MAX_RUN_SECONDS).contains(&since_start) => format!("{since_start:.3} s"),
-        _ => ((number * 1e4).round() / 1e4).to_string(),
+        // Rounding must not turn 0.00001 into 0.
+        _ if rounded.fract() == 0.0 => number.to_string(),
+        _ => rounded.to_string(),
     }
 }
 
