@@ -24,9 +24,10 @@ pub struct Tally {
 }
 
 impl Tally {
+    /// The operations that establish an initial state don't count.
     pub fn of(history: &History) -> Tally {
         let mut tally = Tally::default();
-        for Operation { kind, arguments, outcome, .. } in history.all() {
+        for Operation { kind, arguments, outcome, .. } in history.split_setup().1 {
             tally.add(
                 history.model(),
                 0,

@@ -1,7 +1,7 @@
 //! Files that other tools have written, or that people have put together.
 
 use splay_history::jepsen::{ReadOptions, Remark, read};
-use splay_history::{Budget, Level, Model, Verdict, check_at};
+use splay_history::{Budget, Level, Model, Tally, Verdict, check_at};
 
 use super::files::{edn, verdict, verdict_with, written};
 use super::random::{Plan, falsify, history, honest};
@@ -135,6 +135,14 @@ fn every_model_can_have_an_initial_state() {
     }
     let options = ReadOptions { model: None, initial: Some("0".to_owned()) };
     assert!(verdict_with(&edn(&[["add", "1", "1"]]), &options).unwrap_err().contains("needs a list"));
+}
+
+#[test]
+fn an_initial_state_does_not_count_as_a_write() {
+    let options = ReadOptions { model: None, initial: Some("0".to_owned()) };
+    let file = read(edn(&[["read", "nil", "0"]]).as_bytes(), &options).unwrap();
+    let tally = Tally::of(&file.history);
+    assert_eq!((tally.reads, tally.writes), (1, 0));
 }
 
 #[test]
