@@ -107,6 +107,17 @@ fn a_violation_names_what_does_not_fit() {
 }
 
 #[test]
+fn a_wrongly_empty_queue_is_shown_with_the_value_that_it_held() {
+    let events = "1 enqueue a, 1 ok, 1 enqueue b, 1 ok, 1 dequeue, 1 ok a, 1 dequeue, 1 ok nil";
+    let Verdict::Violated(violation) = check(&history(Model::Queue, events), Budget::default()) else {
+        panic!("b is lost")
+    };
+    let names: Vec<&str> = violation.contradiction.iter().map(|operation| operation.kind.name()).collect();
+    assert_eq!(names, ["enqueue", "dequeue"]);
+    assert_eq!(violation.contradiction[0].arguments, [value("b")]);
+}
+
+#[test]
 fn values_have_all_their_digits() {
     assert!(!fine(Model::Register, "1 write 12345678901234567, 1 ok, 2 read, 2 ok 12345678901234568"));
     let mut history = History::new(Model::Register);

@@ -100,7 +100,7 @@ fn overtaken<'a>(lives: &[Life<'a>]) -> Option<Vec<&'a Operation>> {
     None
 }
 
-/// Finds an operation that returned "empty" although the queue had a value all the time.
+/// Finds an operation that returned "empty" although the queue had a value all the time, and those values' operations.
 fn never_empty<'a>(lives: &[Life<'a>], empty: &[&'a Operation]) -> Option<Vec<&'a Operation>> {
     let mut filled: Vec<(u64, u64)> = lives
         .iter()
@@ -115,10 +115,20 @@ fn never_empty<'a>(lives: &[Life<'a>], empty: &[&'a Operation]) -> Option<Vec<&'
             None => joined.push((from, to)),
         }
     }
-    let found = empty.iter().find(|take| {
+    let &take = empty.iter().find(|take| {
         let place = joined.partition_point(|(from, _)| *from < take.called);
         let answered = take.answered.unwrap_or(u64::MAX);
         place > 0 && joined[place - 1].1 > answered
-    });
-    found.map(|take| vec![*take])
+    })?;
+    // By itself, the operation is fine. The contradiction also needs the values that kept the queue filled.
+    let (mut involved, mut filled_until) = (vec![take], take.called);
+    while take.answered.is_some_and(|answered| filled_until < answered) {
+        let present = lives.iter().filter(|life| life.put_answered < filled_until);
+        let life = present.max_by_key(|life| life.take_called).expect("the queue was filled");
+        involved.push(life.put);
+        involved.extend(life.taken);
+        filled_until = life.take_called;
+    }
+    involved.sort_unstable_by_key(|operation| operation.called);
+    Some(involved)
 }

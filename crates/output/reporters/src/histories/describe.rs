@@ -1,6 +1,6 @@
 //! Describes the operations of a history that contradict each other.
 
-use splay_history::{History, Level, Model, Operation, Outcome, Violation, show, show_key};
+use splay_history::{History, Level, Model, Operation, OperationKind, Outcome, Violation, show, show_key};
 
 /// Greatest number of operations in a list.
 pub(super) const MAX_OPERATIONS: usize = 12;
@@ -65,6 +65,9 @@ pub fn call_and_result(operation: &Operation) -> String {
         arguments[0] = shortened(&show_key(key));
     }
     let result = match &operation.outcome {
+        Outcome::Ok(results) if results.is_empty() && operation.kind == OperationKind::Dequeue => {
+            "nil".to_owned()
+        }
         Outcome::Ok(results) if results.is_empty() => "ok".to_owned(),
         Outcome::Ok(results) => results.iter().map(|value| shown(value)).collect::<Vec<_>>().join(", "),
         Outcome::Unknown => "unknown".to_owned(),
