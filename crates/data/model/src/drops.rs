@@ -31,7 +31,7 @@ impl DropCause {
 
     /// The cause for a datagram that has found a link's queue full.
     pub fn of_full_queue(datagram: &[u8]) -> DropCause {
-        if crate::transfer::is_marked(datagram) { DropCause::TcpQueue } else { DropCause::Queue }
+        if crate::transfer::is_transfer(datagram) { DropCause::TcpQueue } else { DropCause::Queue }
     }
 
     pub fn name(self) -> &'static str {

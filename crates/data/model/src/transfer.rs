@@ -93,10 +93,10 @@ pub struct Datagram<'a> {
     pub body: Body<'a>,
 }
 
-/// Whether a datagram belongs to a transfer.
+/// Whether a datagram belongs to a transfer. The mark isn't enough, because a program's binary data can begin with any byte.
 #[inline]
-pub fn is_marked(bytes: &[u8]) -> bool {
-    bytes.first() == Some(&MARK)
+pub fn is_transfer(bytes: &[u8]) -> bool {
+    Datagram::read(bytes).is_some()
 }
 
 #[inline]
@@ -178,6 +178,11 @@ impl<'a> Datagram<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn other_data_may_begin_with_the_mark() {
+        assert!(!is_transfer(&[&[MARK][..], &[b'x'; 200][..]].concat()));
+    }
 
     #[test]
     fn the_layout_is_fixed_and_a_cut_header_is_rejected() {

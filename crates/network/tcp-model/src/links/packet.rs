@@ -21,7 +21,7 @@ impl Flow {
     #[inline]
     pub fn of_datagram(from: u32, to: u32, payload: &[u8]) -> Flow {
         let flow = Flow::of_datagrams(from, to);
-        if transfer::is_marked(payload) { Flow(flow.0 | 1 << 63 | 1) } else { flow }
+        if transfer::is_transfer(payload) { Flow(flow.0 | 1 << 63 | 1) } else { flow }
     }
 
     /// The segments of a connection. Its two directions never use the same link.
