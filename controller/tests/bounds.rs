@@ -130,7 +130,7 @@ async fn the_cleanup_trims_each_user_and_machine_apart() {
     cleanup(Config { database: Some(server.url()), ..config(folder.path()) }).await;
 }
 
-/// The rows of the bounds in docs/reference/upkeep.md, in their order, each with the tests that reach its bound.
+/// The rows of the bounds in docs/operating/upkeep.md, in their order, each with the tests that reach its bound.
 const TESTS_OF_BOUNDS: &[(&str, &[&str])] = &[
     (
         "submitted files",
@@ -229,7 +229,7 @@ fn sources(folder: &Path) -> String {
 #[ignore = "full tier: needs other programs, or root"]
 async fn the_list_of_bounds_has_every_table_and_its_tests_exist() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let page = std::fs::read_to_string(root.join("docs/reference/upkeep.md")).unwrap();
+    let page = std::fs::read_to_string(root.join("docs/operating/upkeep.md")).unwrap();
     let resources: Vec<&str> = page
         .lines()
         .filter_map(|line| line.strip_prefix("| ")?.split(['|', '(']).next())

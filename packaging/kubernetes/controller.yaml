@@ -1,6 +1,6 @@
 # The controller. One replica: its state is in the volume. The nodes need the image `splay:0.8.0`: load it into
 # them, or push it to a registry and write its name there into `image`.
-# It works in any namespace, under Pod Security `restricted`. docs/guide/permanent-testbed.md has the steps that follow.
+# It works in any namespace, under Pod Security `restricted`. docs/operating/permanent-testbed.md has the steps that follow.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2030,SC2031,SC2034,SC2154,SC2317,SC2329 # The subshell calls all functions, with the variables of check-lab.
-# A part of check-lab: the user mal tries each row of the list of bounds in docs/reference/upkeep.md, on a testbed with small
+# A part of check-lab: the user mal tries each row of the list of bounds in docs/operating/upkeep.md, on a testbed with small
 # limits. Meanwhile the jobs of the user val all finish, with their lines and results.
 # The row "submitted files (...)" is tried by `try_submitted_files` in the folder `bounds`. A row without its function fails.
 # The part runs in a subshell, which has a controller, users and a `work` folder of its own.
@@ -33,7 +33,7 @@ play_bounds() (
 )
 
 # Prints the first cell of each row, without the names of tables.
-bounds_rows() { sed -n '/^## Resource limits/,/^## Slow/s/^| \([^|(]*\) [|(].*/\1/p' "$root/docs/reference/upkeep.md" | grep -vx resource; }
+bounds_rows() { sed -n '/^## Resource limits/,/^## Slow/s/^| \([^|(]*\) [|(].*/\1/p' "$root/docs/operating/upkeep.md" | grep -vx resource; }
 
 bounds_leave() {
   # shellcheck disable=SC2046 # One word for each process.

@@ -82,7 +82,7 @@ class Study(unittest.TestCase):
         self.cluster.run("mkdir data; echo 2 >'data/weight 0'; echo 3 >'data/weight 1'; echo 'return 7' >step.lua")
         for name, text in {"swept.lua": SWEPT, "sweep.toml": SWEEP, "count.lua": COUNTER, "stay.lua": STAY}.items():
             self.cluster.write(name, text)
-        for file in (ROOT / "docs/guide/code/testbed").iterdir():
+        for file in (ROOT / "docs/code/testbed").iterdir():
             self.cluster.write(file.name, file.read_text())
 
     def allocations(self):

@@ -18,7 +18,7 @@ STEP_SECONDS = 0.005
 
 
 def run_commands_before(guide: str, picture: str, folder: Path) -> None:
-    text = (ROOT / "docs/guide" / guide).read_text().split(f"{picture})")[0]
+    text = (ROOT / "docs/course" / guide).read_text().split(f"{picture})")[0]
     status, commands = re.findall(r"^```sh(?:,status=(\d+))?\n(.*?)^```$", text, re.DOTALL | re.MULTILINE)[-1]
     done = subprocess.run(["sh", "-ec", commands], cwd=folder, check=False, capture_output=True, text=True)
     if done.returncode != int(status or 0):
@@ -26,9 +26,9 @@ def run_commands_before(guide: str, picture: str, folder: Path) -> None:
 
 
 def take_explanation(folder: Path) -> None:
-    shutil.copy(ROOT / "docs/guide/code/hunting/lock.lua", folder)
+    shutil.copy(ROOT / "docs/code/hunting/lock.lua", folder)
     run_commands_before("first-hunt.md", "lock.svg", folder)
-    shutil.copy(folder / "runs/lock/latest/found.svg", ROOT / "docs/guide/lock.svg")
+    shutil.copy(folder / "runs/lock/latest/found.svg", ROOT / "docs/course/lock.svg")
 
 
 def take_trace_viewer(page: Page, folder: Path) -> None:

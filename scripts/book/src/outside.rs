@@ -108,7 +108,7 @@ mod tests {
         let text = "[a](b.md) [c](../../apps/c.lua), [d](#d)\n```\n[e](../../e)\n```\n[f](../reference/README.md#g)\n";
         let (linked, paths) = std::sync::mpsc::channel();
         assert_eq!(
-            rewrite(text, Path::new("docs/guide"), Path::new("docs"), &linked),
+            rewrite(text, Path::new("docs/tasks"), Path::new("docs"), &linked),
             text.replace("../../apps/c.lua", "../sources/apps/c.lua.txt").replace("README.md", "index.md")
         );
         assert_eq!(

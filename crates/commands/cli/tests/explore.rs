@@ -2,7 +2,7 @@
 
 use crate::support::{Outcome, Workspace};
 
-const FENCE: &str = include_str!("../../../../docs/guide/code/hunting/fence.lua");
+const FENCE: &str = include_str!("../../../../docs/code/hunting/fence.lua");
 
 fn explore(workspace: &Workspace, words: &[&str]) -> Outcome {
     let mut all = vec!["explore", "app.lua"];
@@ -115,7 +115,7 @@ fn each_order_has_its_own_files() {
 
 #[test]
 fn a_periodic_program_has_a_run_and_its_deadlines_are_named() {
-    let workspace = Workspace::with(include_str!("../../../../docs/guide/code/hunting/spread.lua"));
+    let workspace = Workspace::with(include_str!("../../../../docs/code/hunting/spread.lua"));
     let said = explore(&workspace, &["-n", "2", "--for", "30s", "--depth", "2"]).ended(5).err;
     assert!(said.contains("`all have the same items`; not supported") && !said.contains(" 0 runs"), "{said}");
 }

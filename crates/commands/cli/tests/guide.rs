@@ -4,7 +4,7 @@
 //! A page is read from top to bottom in a folder of its own, where nothing is but `apps/` and what the
 //! page has brought there:
 //!
-//! * a `lua`, `toml` or `csv` block that shows a whole file of `docs/guide/code/` puts what it shows into the folder, as
+//! * a `lua`, `toml` or `csv` block that shows a whole file of `docs/code/` puts what it shows into the folder, as
 //!   a reader saves it; a command further down must name it. An excerpt puts its whole file there.
 //!   So does a link to it. `scripts/generate` keeps listings as the files are. A block after `<!-- file: NAME -->` is saved under that name;
 //! * a `sh` block is run; its status must be 0, or what `sh,status=1` says;
@@ -39,14 +39,21 @@ fn docs() -> PathBuf {
 }
 
 /// Pages whose commands another test runs: those of a testbed, inside one (`testbed.rs`).
-const ELSEWHERE: [&str; 1] = ["guide/testbed.md"];
+const ELSEWHERE: [&str; 1] = ["course/testbed.md"];
+
+/// The guide consists of the pages that a reader follows from top to bottom. `link` is relative to docs/.
+fn is_in_guide(link: &str) -> bool {
+    ["course/", "tasks/", "services/", "operating/permanent-testbed.md"]
+        .iter()
+        .any(|start| link.starts_with(start))
+}
 
 /// The other pages of the guide, in the order of the book.
 fn pages() -> Vec<Page> {
     let summary = fs::read_to_string(docs().join("SUMMARY.md")).expect("SUMMARY.md");
     let links = summary.split("](").skip(1).filter_map(|rest| rest.split(')').next());
     links
-        .filter(|link| link.starts_with("guide/") && !ELSEWHERE.contains(link))
+        .filter(|link| is_in_guide(link) && !ELSEWHERE.contains(link))
         .map(|link| Page::read(&docs().join(link)))
         .collect()
 }
@@ -55,15 +62,14 @@ fn pages() -> Vec<Page> {
 fn every_page_and_every_program_has_its_place() {
     let mut pages = pages();
     pages.extend(ELSEWHERE.map(|page| Page::read(&docs().join(page))));
-    let guide = docs().join("guide");
     let mut paths: BTreeSet<PathBuf> = pages.iter().map(|page| page.path.clone()).collect();
     for page in &pages {
-        paths
-            .extend(page.blocks.iter().filter_map(|block| block.listing.clone().map(|listing| listing.file)));
+        let listed = page.blocks.iter().filter_map(|block| block.listing.clone().map(|listing| listing.file));
         // Pictures and what commands are given besides listings.
-        paths.extend(page.links.iter().map(|link| guide.join(link)));
+        let linked = page.links.iter().map(|link| page.path.with_file_name(link));
+        paths.extend(listed.chain(linked).filter_map(|path| path.canonicalize().ok()));
     }
-    let mut folders = vec![guide];
+    let mut folders = Vec::from(["code", "course", "tasks", "services"].map(|folder| docs().join(folder)));
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).expect("a folder of the guide") {
             let path = entry.expect("readable").path();
@@ -137,12 +143,16 @@ fn run_pages(is_chosen: impl Fn(&str) -> bool) {
     assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
 }
 
-/// The pages of the reference, each with only the blocks of its first example.
+/// The reference pages for users and operators, each with only the blocks of its first example.
 fn reference_pages() -> Vec<Page> {
     const WITHOUT_EXAMPLE: [&str; 3] = ["applications", "figures", "glossary"];
     let mut pages = Vec::new();
-    for entry in fs::read_dir(docs().join("reference")).expect("the reference") {
+    let folders = ["reference", "operating"].map(|folder| fs::read_dir(docs().join(folder)).expect(folder));
+    for entry in folders.into_iter().flatten() {
         let path = entry.expect("readable").path();
+        if is_in_guide(&path.strip_prefix(docs()).expect("below docs/").to_string_lossy()) {
+            continue;
+        }
         let name = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".md"));
         if name.is_none_or(|name| {
             WITHOUT_EXAMPLE.contains(&name) || selected().is_some_and(|selected| selected != name)
@@ -169,12 +179,11 @@ fn each_page_of_the_reference_begins_with_an_example_that_runs() {
 #[test]
 fn the_rings_picture_is_drawn_again() {
     let workspace = Workspace::new();
-    fs::copy(docs().join("guide/code/ring/stabilize.lua"), workspace.path().join("stabilize.lua"))
-        .expect("there");
+    fs::copy(docs().join("code/ring/stabilize.lua"), workspace.path().join("stabilize.lua")).expect("there");
     let first_port = free_ports(8).to_string();
     let words = ["run", "stabilize.lua", "-n", "8", "--first-port", &first_port, "--plot", "ring"];
     Outcome::of(workspace.splay(&words)).ended(0);
-    let shown = fs::read_to_string(docs().join("guide/ring.svg")).expect("the guide's picture");
+    let shown = fs::read_to_string(docs().join("course/ring.svg")).expect("the guide's picture");
     for picture in [shown, workspace.read("runs/stabilize/latest/ring.svg")] {
         let tree = roxmltree::Document::parse(&picture).expect("well-formed");
         let nodes = tree.descendants().filter(|element| element.attribute("class") == Some("node")).count();
@@ -192,7 +201,7 @@ fn folder_for(page: &Page) -> Result<tempfile::TempDir, String> {
     std::os::unix::fs::symlink(docs().join("../apps"), folder.path().join("apps"))
         .expect("its files are ours");
     // A reader copies the programs that the page links to.
-    for link in page.links.iter().filter(|link| link.starts_with("code/") && link.ends_with(".lua")) {
+    for link in page.links.iter().filter(|link| link.starts_with("../code/") && link.ends_with(".lua")) {
         let program = page.path.with_file_name(link);
         fs::copy(&program, folder.path().join(program.file_name().expect("a file")))
             .map_err(|error| format!("{}: {error}", program.display()))?;
@@ -271,7 +280,7 @@ fn selected() -> Option<String> {
 fn put(page: &Page, index: usize, folder: &Path) -> Result<(), String> {
     let block = &page.blocks[index];
     let Some(listing) = &block.listing else {
-        return Err("a listing that is no file of docs/guide/code".into());
+        return Err("a listing that is no file of docs/code".into());
     };
     let current = fs::read_to_string(&listing.file).map_err(|error| format!("a listing's file: {error}"))?;
     if !current.contains(&block.text) || (!listing.part && current != block.text) {

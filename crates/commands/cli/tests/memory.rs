@@ -65,13 +65,8 @@ mod long {
 #[test]
 #[ignore = "full tier: slow"]
 fn templates_and_the_guide() {
-    let folders = [
-        "crates/commands/cli/templates",
-        "docs/guide/code/gossip",
-        "docs/guide/code/hello",
-        "docs/guide/code/ring",
-    ];
-    let files = ["docs/guide/code/measuring/delays.lua", "docs/guide/code/experiment/gossip.lua"];
+    let folders = ["crates/commands/cli/templates", "docs/code/gossip", "docs/code/hello", "docs/code/ring"];
+    let files = ["docs/code/measuring/delays.lua", "docs/code/experiment/gossip.lua"];
     assert_linear(folders.into_iter().flat_map(programs_in).chain(files.map(checkout)));
 }
 

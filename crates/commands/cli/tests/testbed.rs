@@ -29,7 +29,7 @@ end)
 fn hello_and_a_ring() {
     let script = format!(
         "splay submit {} -n 5 --wait\nsplay submit {} -n 20 --wait\nsplay jobs --json",
-        app("docs/guide/code/hello/hello.lua"),
+        app("docs/code/hello/hello.lua"),
         app("apps/chord.lua")
     );
     let outcome = inside(&Workspace::new(), 3, &script).ended(0);
@@ -219,7 +219,7 @@ fn all_engines_write_the_same_tables() {
 fn the_experiment_of_the_guide_runs_on_all_engines() {
     let workspace = Workspace::new();
     let read =
-        |name: &str| std::fs::read_to_string(app(&format!("docs/guide/code/experiment/{name}"))).expect(name);
+        |name: &str| std::fs::read_to_string(app(&format!("docs/code/experiment/{name}"))).expect(name);
     for name in ["gossip.lua", "figures.lua"] {
         workspace.write(name, &read(name));
     }
@@ -475,7 +475,7 @@ fn a_testbed_is_shared() {
 #[test]
 #[ignore = "full tier: runs in real time"]
 fn the_guide_is_true() {
-    let guide = include_str!("../../../../docs/guide/testbed.md");
+    let guide = include_str!("../../../../docs/course/testbed.md");
     let mut script = format!("ln -s {:?} docs; ln -s {:?} apps\n", app("docs"), app("apps"));
     let mut outputs = Vec::new();
     for (index, rest) in guide.split("```sh\n").skip(1).enumerate() {
@@ -499,7 +499,7 @@ fn the_guide_is_true() {
 #[ignore = "full tier: runs in real time"]
 fn the_reference_names_every_key_that_differs_from_its_option() {
     use splay_engines::job::{flags, option_files};
-    let reference = include_str!("../../../../docs/reference/jobs.md");
+    let reference = include_str!("../../../../docs/operating/jobs.md");
     for key in option_files::keys() {
         let flag = flags::flag(key).get_long().unwrap();
         let differs =

@@ -1,4 +1,4 @@
-//! The commands of docs/reference/upkeep.md, one after the other, while a job runs and after it has ended.
+//! The commands of docs/operating/upkeep.md, one after the other, while a job runs and after it has ended.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ fi
 #[test]
 #[ignore = "full tier: runs in real time"]
 fn upgrades_backups_and_moves_lose_nothing() {
-    let page = include_str!("../../../../docs/reference/upkeep.md");
+    let page = include_str!("../../../../docs/operating/upkeep.md");
     // The opening example has a testbed of its own, and runs with those of the other pages.
     let (_, page) = page.split_once("\n## ").expect("the page has sections");
     let blocks: Vec<&str> =

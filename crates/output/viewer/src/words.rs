@@ -27,7 +27,7 @@ pub enum WordsError {
 /// Keys of `story` that need not occur in a program.
 const EVENTS: [&str; 4] = ["start", "crash", "restart", "pause"];
 
-/// See docs/guide/debugging.md.
+/// See docs/tasks/debugging.md.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, expecting = "a table of words")]
 pub struct Words {

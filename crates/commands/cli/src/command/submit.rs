@@ -56,7 +56,7 @@ You can also set options in a comment in the program, one `key value` per line:
   END SPLAY RESOURCES RESERVATION
   --]]
 In the comment and in the --config file, most keys are option names with _ instead of -. See
-docs/reference/jobs.md for the others, and for the original SPLAY's keys. The file overrides the
+docs/operating/jobs.md for the others, and for the original SPLAY's keys. The file overrides the
 comment, and the command line overrides both. Unknown keys are errors.
 
 With --json, each line is an object: first {\"submitted\": ...}, then {\"event\": ...} for each event.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 pub struct Page {
     pub path: PathBuf,
     pub blocks: Vec<Block>,
-    /// Link targets that are files in the page's folder or below.
+    /// Link targets, relative to the page's folder.
     pub links: Vec<String>,
 }
 
@@ -24,8 +24,8 @@ pub struct Block {
     pub after: String,
 }
 
-/// The source of a listing: `<!-- code/x.lua -->` on the line before the block, or a part of the file: `<!--
-/// code/x.lua:3:9 -->`.
+/// The source of a listing: `<!-- ../code/x.lua -->` on the line before the block, or a part of the file: `<!--
+/// ../code/x.lua:3:9 -->`.
 #[derive(Clone)]
 pub struct Listing {
     pub file: PathBuf,

@@ -5,52 +5,52 @@ use std::collections::BTreeSet;
 use super::subject::{Subject, checkout, lua_files, program, subjects};
 
 subjects! {
-    broadcast: Subject { limits: &["crash", "restart"], ..program("docs/guide/code/byzantine/broadcast.lua") },
-    calc: program("docs/guide/code/calls/calc.lua"),
-    pace: program("docs/guide/code/calls/pace.lua"),
-    relay: program("docs/guide/code/calls/relay.lua"),
-    silence: program("docs/guide/code/calls/silence.lua"),
-    view: program("docs/guide/code/checking/view.lua"),
-    lookups: Subject { arguments: &["interval=2"], long_runs: 25, ..program("docs/guide/code/churn/lookups.lua") },
-    leader: program("docs/guide/code/etcd/leader.lua"),
+    broadcast: Subject { limits: &["crash", "restart"], ..program("docs/code/byzantine/broadcast.lua") },
+    calc: program("docs/code/calls/calc.lua"),
+    pace: program("docs/code/calls/pace.lua"),
+    relay: program("docs/code/calls/relay.lua"),
+    silence: program("docs/code/calls/silence.lua"),
+    view: program("docs/code/checking/view.lua"),
+    lookups: Subject { arguments: &["interval=2"], long_runs: 25, ..program("docs/code/churn/lookups.lua") },
+    leader: program("docs/code/etcd/leader.lua"),
     store_under_ycsb: Subject {
         words: &["-n", "7", "--failures", "--for", "20s", "--kinds", "partition,loss,pause,delay,reorder,duplicate"],
         arguments: &["leader=1"],
         long_runs: 30,
-        ..program("docs/guide/code/evaluation/store.lua")
+        ..program("docs/code/evaluation/store.lua")
     },
-    gossip: program("docs/guide/code/experiment/gossip.lua"),
-    death: program("docs/guide/code/failures/death.lua"),
-    average: program("docs/guide/code/gossip/average.lua"),
-    rounds: Subject { is_judged: true, ..program("docs/guide/code/gossip/rounds.lua") },
-    rumor: program("docs/guide/code/gossip/rumor.lua"),
-    hello: program("docs/guide/code/hello/hello.lua"),
-    fence: program("docs/guide/code/hunting/fence.lua"),
-    spread: program("docs/guide/code/hunting/spread.lua"),
-    average_over_a_layer: program("docs/guide/code/layers/average.lua"),
-    bank: Subject { words: &["-n", "5", "--failures", "--kinds", "partition,loss,pause"], ..program("docs/guide/code/layers/bank.lua") },
+    gossip: program("docs/code/experiment/gossip.lua"),
+    death: program("docs/code/failures/death.lua"),
+    average: program("docs/code/gossip/average.lua"),
+    rounds: Subject { is_judged: true, ..program("docs/code/gossip/rounds.lua") },
+    rumor: program("docs/code/gossip/rumor.lua"),
+    hello: program("docs/code/hello/hello.lua"),
+    fence: program("docs/code/hunting/fence.lua"),
+    spread: program("docs/code/hunting/spread.lua"),
+    average_over_a_layer: program("docs/code/layers/average.lua"),
+    bank: Subject { words: &["-n", "5", "--failures", "--kinds", "partition,loss,pause"], ..program("docs/code/layers/bank.lua") },
     shards: Subject {
         words: &["--groups", "east=3,west=3", "--failures", "--for", "40s", "--kinds", "partition,loss,pause,delay"],
         long_runs: 50,
-        ..program("docs/guide/code/layers/shards.lua")
+        ..program("docs/code/layers/shards.lua")
     },
-    store: Subject { long_runs: 25, ..program("docs/guide/code/layers/store.lua") },
-    delays: program("docs/guide/code/measuring/delays.lua"),
-    faulty: program("docs/guide/code/nbd/faulty.lua"),
-    votes: program("docs/guide/code/objstore/votes.lua"),
-    old: program("docs/guide/code/old-splay/old.lua"),
-    blocks: Subject { words: &["--groups", "fast=2,home=3", "--failures", "--for", "20s"], arguments: &["size=1000"], long_runs: 50, ..program("docs/guide/code/propagation/blocks.lua") },
-    fingers: program("docs/guide/code/ring/fingers.lua"),
-    join: program("docs/guide/code/ring/join.lua"),
-    ring: Subject { is_judged: true, ..program("docs/guide/code/ring/ring.lua") },
-    stabilize: program("docs/guide/code/ring/stabilize.lua"),
-    failover: Subject { words: &["-n", "4", "--failures", "--sandbox", "--for", "5s"], long_runs: 20, ..program("docs/guide/code/testbed/failover.lua") },
-    counter: program("docs/guide/code/tests/counter.lua"),
-    periodic: program("docs/guide/code/threads/periodic.lua"),
-    race: program("docs/guide/code/threads/race.lua"),
-    signals: program("docs/guide/code/threads/signals.lua"),
-    ticks: program("docs/guide/code/threads/ticks.lua"),
-    load: Subject { long_runs: 75, ..program("docs/guide/code/traffic/load.lua") },
+    store: Subject { long_runs: 25, ..program("docs/code/layers/store.lua") },
+    delays: program("docs/code/measuring/delays.lua"),
+    faulty: program("docs/code/nbd/faulty.lua"),
+    votes: program("docs/code/objstore/votes.lua"),
+    old: program("docs/code/old-splay/old.lua"),
+    blocks: Subject { words: &["--groups", "fast=2,home=3", "--failures", "--for", "20s"], arguments: &["size=1000"], long_runs: 50, ..program("docs/code/propagation/blocks.lua") },
+    fingers: program("docs/code/ring/fingers.lua"),
+    join: program("docs/code/ring/join.lua"),
+    ring: Subject { is_judged: true, ..program("docs/code/ring/ring.lua") },
+    stabilize: program("docs/code/ring/stabilize.lua"),
+    failover: Subject { words: &["-n", "4", "--failures", "--sandbox", "--for", "5s"], long_runs: 20, ..program("docs/code/testbed/failover.lua") },
+    counter: program("docs/code/tests/counter.lua"),
+    periodic: program("docs/code/threads/periodic.lua"),
+    race: program("docs/code/threads/race.lua"),
+    signals: program("docs/code/threads/signals.lua"),
+    ticks: program("docs/code/threads/ticks.lua"),
+    load: Subject { long_runs: 75, ..program("docs/code/traffic/load.lua") },
 }
 
 /// Programs that the guide shows in order to fail or to hang.
@@ -76,7 +76,7 @@ const NO_JOBS: [&str; 11] = [
 
 #[test]
 fn each_program_is_hunted_or_listed() {
-    const CODE: &str = "docs/guide/code";
+    const CODE: &str = "docs/code";
     let others = WRONG.iter().chain(&NO_JOBS).map(|file| format!("{CODE}/{file}"));
     let listed: BTreeSet<String> =
         SUBJECTS.iter().map(|subject| subject.file.to_owned()).chain(others).collect();

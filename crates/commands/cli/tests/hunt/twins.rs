@@ -91,7 +91,7 @@ fn wrong_twins_are_refused() {
 #[test]
 #[ignore = "full tier: slow"]
 fn a_hunt_keeps_only_the_twin_that_it_needs_and_none_that_is_spared() {
-    let workspace = Workspace::with(include_str!("../../../../../docs/guide/code/byzantine/broadcast.lua"));
+    let workspace = Workspace::with(include_str!("../../../../../docs/code/byzantine/broadcast.lua"));
     let hunt = |more: &[&str]| {
         Outcome::of(
             workspace

@@ -3,7 +3,7 @@
 use super::{says, splay};
 use crate::support::Workspace;
 
-const FLOOD: &str = include_str!("../../../../../docs/guide/code/layers/flood.lua");
+const FLOOD: &str = include_str!("../../../../../docs/code/layers/flood.lua");
 
 const TWO_CYCLONS: &str = "require 'splay.base'
 require('cyclon').start { c = 3 }

@@ -206,7 +206,7 @@ fn two_logs_keep_the_contract_and_stop() {
 
 #[test]
 fn the_bank_runs_over_each_protocol() {
-    let workspace = Workspace::with(&read("../../../docs/guide/code/layers/bank.lua"));
+    let workspace = Workspace::with(&read("../../../docs/code/layers/bank.lua"));
     for protocol in PROTOCOLS {
         let outcome = sim(&workspace, &format!("-n8 --for=15s -- over={protocol}")).ended(0);
         assert!(outcome.lines()[0].starts_with("80 transfers, total 300 = "), "{outcome:#?}");

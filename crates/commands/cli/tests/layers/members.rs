@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{says, splay};
 use crate::support::Workspace;
 
-const SHARDS: &str = include_str!("../../../../../docs/guide/code/layers/shards.lua");
+const SHARDS: &str = include_str!("../../../../../docs/code/layers/shards.lua");
 
 #[test]
 fn a_sharded_store_stays_linearizable_while_keys_move() {

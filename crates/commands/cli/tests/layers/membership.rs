@@ -9,7 +9,7 @@ const WRONG: &str = include_str!("membership_wrong.lua");
 #[test]
 #[ignore = "full tier: slow"]
 fn each_protocol_passes_the_bench_averages_and_stops() {
-    let average = Workspace::with(include_str!("../../../../../docs/guide/code/layers/average.lua"));
+    let average = Workspace::with(include_str!("../../../../../docs/code/layers/average.lua"));
     for protocol in PROTOCOLS {
         let command = format!("sim app.lua -n 20 --sandbox -- protocol={protocol}");
         says(&bench_with("membership", WRONG), &command, 0, "membership correct: 14 nodes");

@@ -5,7 +5,7 @@ use super::regions::{PROGRAM, latencies};
 use super::splay;
 use crate::support::Workspace;
 
-const REGIONS: &str = include_str!("../../../../../docs/guide/code/evaluation/regions.csv");
+const REGIONS: &str = include_str!("../../../../../docs/code/evaluation/regions.csv");
 
 /// The default's mean latency and 99th percentile can be this multiple of the better window's.
 const TOLERANCE: f64 = 1.1;

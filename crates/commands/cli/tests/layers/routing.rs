@@ -22,7 +22,7 @@ fn each_protocol_passes_the_bench_and_stops() {
 #[test]
 #[ignore = "full tier: slow"]
 fn the_store_keeps_its_keys_while_nodes_join() {
-    let workspace = Workspace::with(include_str!("../../../../../docs/guide/code/layers/store.lua"));
+    let workspace = Workspace::with(include_str!("../../../../../docs/code/layers/store.lua"));
     workspace.write("joins", "at 0s join 3\nat 25s join 8");
     for protocol in PROTOCOLS {
         let command = format!("sim app.lua --churn joins --for 45s -- over={protocol}");

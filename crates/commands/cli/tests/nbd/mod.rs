@@ -35,7 +35,7 @@ fn ask(workspace: &Workspace, options: &[&str], code: &str) -> Outcome {
 
 /// A script of nbdkit with a disk in memory.
 fn memory() -> String {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/guide/code/nbd/memory.lua");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/code/nbd/memory.lua");
     script.canonicalize().expect("the guide's script").display().to_string()
 }
 

@@ -76,7 +76,7 @@ fn a_large_file_is_checked_by_its_hash() {
 #[test]
 #[ignore = "full tier: slow"]
 fn a_saved_failure_moves_and_checks_a_fix() {
-    let workspace = Workspace::with(include_str!("../../../../../docs/guide/code/hunting/spread.lua"));
+    let workspace = Workspace::with(include_str!("../../../../../docs/code/hunting/spread.lua"));
     splay(&workspace, "hunt app.lua -n 3 --permanent -j 1").ended(1);
     let report: serde_json::Value = serde_json::from_str(&workspace.result("hunt.json")).unwrap();
     let words: Vec<String> = serde_json::from_value(report["violation"]["command_line"].clone()).unwrap();

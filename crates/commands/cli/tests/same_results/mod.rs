@@ -161,7 +161,7 @@ mod long {
     #[ignore = "long tier"]
     fn programs_of_the_guide() {
         assert_right(GUIDE.iter().map(|&(name, size)| {
-            let file = folder(&format!("../../../docs/guide/code/{name}.lua"));
+            let file = folder(&format!("../../../docs/code/{name}.lua"));
             let mut subject = Subject::read(&file);
             for module in fs::read_dir(file.parent().unwrap()).unwrap().flatten() {
                 fs::copy(module.path(), subject.workspace.path().join(module.file_name())).unwrap();

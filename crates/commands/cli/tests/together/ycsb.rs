@@ -93,7 +93,7 @@ fn an_experiment_counts_zero_failures_of_an_operation() {
 #[ignore = "full tier: slow"]
 fn the_evaluation_of_the_guide_shows_the_sites_and_the_crash() {
     let [program, file] =
-        ["store.lua", "evaluation.toml"].map(|name| app(&format!("docs/guide/code/evaluation/{name}")));
+        ["store.lua", "evaluation.toml"].map(|name| app(&format!("docs/code/evaluation/{name}")));
     for path in [&program, &file] {
         assert!(std::fs::read_to_string(path).unwrap().lines().count() <= 40, "{path}");
     }

@@ -1,4 +1,4 @@
-# Stands in for the machines of docs/reference/upkeep.md: a controller and the splayds lab-1 and lab-2 are processes here.
+# Stands in for the machines of docs/operating/upkeep.md: a controller and the splayds lab-1 and lab-2 are processes here.
 # The test sets `address` of the controller and `ports` of the splayds.
 data=$PWD/lib
 declare -A splayds

@@ -27,7 +27,7 @@ pub fn scheduled_event(step: u64) -> Option<usize> {
     if is_extra { None } else { ((step >> EXTRA_STEP_BITS) as usize).checked_sub(1) }
 }
 
-/// Job states, in lifecycle order; docs/reference/jobs.md describes them.
+/// Job states, in lifecycle order; docs/operating/jobs.md describes them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum JobState {

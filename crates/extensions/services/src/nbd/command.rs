@@ -39,7 +39,7 @@ Exit status: 0 stopped by Ctrl-C, SIGTERM, SIGHUP or SIGQUIT (with --run, the co
 /// Serve a network block device written in Lua.
 ///
 /// Runs the same scripts as `nbdkit lua`, with the full io and os libraries. The server stays in the
-/// foreground and writes errors to standard error in nbdkit's format. See docs/guide/nbd.md for the
+/// foreground and writes errors to standard error in nbdkit's format. See docs/services/nbd.md for the
 /// differences from nbdkit.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

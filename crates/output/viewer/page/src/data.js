@@ -87,7 +87,7 @@
 /** @typedef {{lines: ExplanationLine[], difference: string[]}} Explanation */
 
 /**
- * See docs/guide/debugging.md.
+ * See docs/tasks/debugging.md.
  * @typedef {object} Words
  * @property {string | null} title
  * @property {string | null} start

@@ -1,7 +1,7 @@
 --- Provides an object store that can run code on the objects it holds (object classes). Each object
 --- has data, attributes, an ordered map with a header, and a version. A handler is a Lua function
 --- that runs inside the store as a transaction on a single object: either all of its changes take
---- effect or none do. The [guide](../../guide/objstore.md) explains how to write one.
+--- effect or none do. The [guide](../../services/objstore.md) explains how to write one.
 ---
 --- ```lua
 --- local store = objstore.open()

@@ -7,7 +7,7 @@
 --- the instance's own threads and sockets. On a testbed, the sandbox rejects all tests unless the
 --- job was submitted with `traffic_threads`.
 ---
---- In a [hook](../../guide/traffic.md#scripts), `S`, or `require "syscall"`, is a subset of
+--- In a [hook](../../services/traffic.md#scripts), `S`, or `require "syscall"`, is a subset of
 --- ljsyscall. Its functions, types and socket constants are also globals, so `SO_REUSEPORT` is
 --- `S.c.SO.REUSEPORT`.
 ---
