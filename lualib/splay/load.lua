@@ -301,6 +301,9 @@ end
 --- | E | 95% `scan` of 1 to 100 keys, 5% `insert` | `zipfian` |
 --- | F | 50% `read`, 50% `read_modify_write`, which reads a key and then updates it | `zipfian` |
 ---
+--- The keys follow an exact Zipf law, unlike those of YCSB's scrambled generator, so conflict rates
+--- are higher than YCSB's. With 1,000 keys, the hottest one gets 13% of the requests instead of 4%.
+---
 --- A function fails by returning `false` or `nil, reason`. `read` can also return `true, value`, as
 --- `log:submit` does. There's no loading phase, and a history expects the store to start empty.
 ---
