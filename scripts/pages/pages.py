@@ -10,6 +10,7 @@ import tempfile
 from pathlib import Path
 
 from playwright.sync_api import Browser, Page, Route, expect, sync_playwright
+from widths import expect_to_fit
 
 ADDRESS, TOKEN = os.environ["SPLAY_CONTROLLER"], os.environ["SPLAY_TOKEN"]
 
@@ -53,7 +54,8 @@ def submit() -> str:
 def look_at_running_job(page: Page, job: str) -> None:
     page.goto(f"{ADDRESS}/#/jobs/{job}")
     expect(page.locator("h1")).to_have_text("shown")
-    expect(page.locator(".card", has_text="failed").locator("b")).to_have_text("1")
+    expect(page.locator(".counts")).to_have_text("5 instances, 4 running, 1 failed")
+    expect(page.locator(".state.troubled")).to_contain_text("running")
     expect(page.locator(".grid i")).to_have_count(5)
     expect(page.locator(".failures tbody tr")).to_have_count(1)
     expect(page.locator(".failures tbody tr")).to_contain_text("the third one is <i>broken</i>")
@@ -69,6 +71,8 @@ def look_at_running_job(page: Page, job: str) -> None:
 
     expect(page.locator("figure.chart", has_text="live instances")).to_be_visible()
     expect(page.locator("figure.chart", has_text="rounds, mean of each second")).to_be_visible()
+
+    expect_to_fit(page, "running-job")
 
     # Splayds send their lines at different times; the page has them in order.
     times = page.locator(".log .at").all_text_contents()
@@ -152,6 +156,7 @@ def look_at_lists(page: Page) -> None:
     expect(row).to_contain_text("1 failed")
     page.get_by_role("link", name="Splayds").click()
     expect(page.locator("tbody tr")).to_have_count(3)
+    expect_to_fit(page, "splayds")
 
 
 def look_at_a_wrong_clock(page: Page) -> None:
@@ -235,8 +240,7 @@ def look_at_violated_job(page: Page, program: Path) -> None:
     expect(page.locator(".checks")).to_contain_text("the register is not linearizable")
     expect(page.get_by_text("Groups: clients=3:down=1")).to_be_visible()
     expect(page.locator("figure.chart", has_text="throughput, total")).to_contain_text("peak 30")
-    if folder := os.environ.get("SPLAY_SCREENSHOTS"):
-        page.screenshot(path=Path(folder, "violated.png"), full_page=True)
+    expect_to_fit(page, "violated-job")
     page.get_by_role("link", name="Jobs", exact=True).click()
     expect(page.locator("tbody .state.violated")).to_have_count(1)
 
@@ -250,13 +254,30 @@ end)
 """
 
 
+def expect_outcome(page: Page, submission: list[str], outcome: str, counts: str) -> tuple[str, str]:
+    """Runs a job, of which the commands and its page must say the same. Returns its ID and the output of `splay submit`."""
+    done = subprocess.run(["splay", "submit", "--wait", *submission], check=False, capture_output=True, text=True)
+    found = re.search(rf"job (\w+) {outcome}: {counts}", done.stderr)
+    assert found, done.stderr
+    job = found[1]
+    listed = subprocess.check_output(["splay", "jobs", "--last", "1"], text=True)
+    assert f"  {outcome}  " in listed, listed
+    about = subprocess.check_output(["splay", "job", job], text=True)
+    assert re.search(rf"^state +{outcome} \(", about, re.MULTILINE) and f" {counts}\n" in about and "killed" not in about, about
+    page.goto(f"{ADDRESS}/#/jobs/{job}")
+    expect(page.locator(".state")).to_have_text(outcome)
+    expect(page.locator(".counts")).to_have_text(counts)
+    return job, done.stdout + done.stderr
+
+
 def look_at_job_with_time_limit(page: Page, program: Path) -> None:
     program.write_text(MEASURING)
-    options = ["-n", "3", "--for", "4s", "--faults", "at 1s partition {1} for 1s", "--detach"]
-    job = subprocess.check_output(["splay", "submit", str(program), *options], text=True).strip()
-    page.goto(f"{ADDRESS}/#/jobs/{job}")
-    expect(page.locator(".state")).to_have_text("ended")
-    expect(page.locator(".card", has_text="instances ended normally")).to_contain_text("3 / 3")
+    options = ["-n", "3", "--for", "4s", "--faults", "at 1s partition {1} for 1s"]
+    job, printed = expect_outcome(page, [str(program), *options], "ended", "3 instances, none failed")
+    expect(page.locator(".state.ended")).to_have_count(1)
+    assert "measured position" not in printed and f"samples: see `splay logs {job}`" in printed, printed
+    live = page.locator("figure.chart", has_text="live instances")
+    expect(live.locator(".y-axis span")).to_have_text(["0", "1", "2", "3"])
     chart = page.locator("figure.chart", has_text="position, mean")
     expect(chart.locator("b")).to_have_text(re.compile(r"^(2|1\.9\d|2\.0\d) on average"))
     expect(chart.locator("line.fault")).to_have_count(2)
@@ -264,8 +285,16 @@ def look_at_job_with_time_limit(page: Page, program: Path) -> None:
     assert len(set(page.locator(".chart .axis").all_text_contents())) == 1
     expect(page.locator("tr", has_text="over: partition")).to_have_count(1)
     assert "killed" not in page.locator("main").inner_text()
-    if folder := os.environ.get("SPLAY_SCREENSHOTS"):
-        page.screenshot(path=Path(folder, "limited.png"), full_page=True)
+    expect_to_fit(page, "limited-job")
+
+
+def look_at_failed_job(page: Page, program: Path) -> None:
+    program.write_text('error("broken")')
+    expect_outcome(page, [str(program), "-n", "3"], "ended with failures", "3 instances, 3 failed")
+    expect(page.locator(".state")).to_have_class("state failed")
+    page.get_by_role("link", name="Jobs", exact=True).click()
+    expect(page.locator("tbody .state.failed")).to_have_text("ended with failures")
+    expect_to_fit(page, "jobs")
 
 
 def submit_with_churn(page: Page, program: Path) -> None:
@@ -273,6 +302,7 @@ def submit_with_churn(page: Page, program: Path) -> None:
     page.get_by_label("Files").set_input_files(program)
     page.get_by_label("Instances").fill("6")
     page.locator("textarea").fill("at 1s join 1")
+    expect_to_fit(page, "submit")
     page.get_by_role("button", name="Submit").click()
     expect(page.locator(".grid i.running")).to_have_count(7)
 
@@ -301,6 +331,7 @@ def main() -> None:
             look_at_a_wrong_clock(page)
             look_at_violated_job(page, Path(os.environ["SPLAY_UP"], "wrong.lua"))
             look_at_job_with_time_limit(page, Path(os.environ["SPLAY_UP"], "measuring.lua"))
+            look_at_failed_job(page, Path(os.environ["SPLAY_UP"], "broken.lua"))
             program = Path(os.environ["SPLAY_UP"], "writer.lua")
             program.write_text(WRITER)
             look_at_parameters_usage_and_results(page, program)

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from playwright.sync_api import Page, expect, sync_playwright
+from widths import expect_to_fit
 
 # The server repeats the run for each answer, in a development build and beside compilers.
 TIMEOUT_SECONDS = 90
@@ -79,6 +80,39 @@ events.run(function()
 end)
 """
 
+# The nodes take turns, and the second one's last read returns an overwritten value.
+STALE_READ = """
+require "splay.base"
+local history = require("splay.check").history("<b>value</b>", "register")
+local function perform(result, ...)
+  local operation = history:invoke(...)
+  events.sleep(0.01)
+  operation:ok(result)
+end
+events.run(function()
+  events.sleep(job.position / 2)
+  for round = 1, 10 do
+    if job.position == 1 then perform(nil, "write", round) else perform(math.min(round, 9), "read") end
+    events.sleep(0.99)
+  end
+end)
+"""
+
+FAILING = """
+require "splay.measure"("cost", 1)
+assert(arg[1] ~= "size=3" and arg[1] ~= "size=4", "<b>too large</b>")
+"""
+
+SWEEP = """
+app = "failing.lua"
+seeds = [1, 2]
+[arguments]
+size = {sizes}
+[[plot]]
+x = "size"
+y = "cost"
+"""
+
 
 def splay(*words: str) -> str:
     """Runs the command and returns what it prints on standard error."""
@@ -134,9 +168,41 @@ def look_at_violation(page: Page) -> None:
     for index, look in ((min(calls & explained), ":not(.dimmed)"), (min(calls - explained), ".dimmed")):
         page.evaluate(f"location.hash = 't={(sum(columns['sent'][: index + 1]) + 100) / 1e6}'")
         expect(page.locator(f'.overlay .message{look}[data-message="{index}"] circle')).to_have_count(1)
+    expect_to_fit(page, "explanation")
     page.get_by_role("button", name="Show the whole run").click()
     expect(page.locator(".events li.violation")).to_contain_text("one holds the lock: 2 hold it")
     expect(page.locator(".overlay .message.dimmed")).to_have_count(0)
+
+
+def look_at_failed_history(page: Page) -> None:
+    Path("stale.lua").write_text(STALE_READ)
+    splay("sim", "stale.lua", "-n", "2", "--no-progress", "--page=stale.html")
+    page.goto(Path("stale.html").absolute().as_uri())
+    expect(page.locator(".timeline summary")).to_have_text("History “<b>value</b>”: 9 of 20 operations")
+    marked = page.locator(".timeline .conflicting")
+    expect(marked.locator("code")).to_have_text(["[1] write(9) -> ok", "[1] write(10) -> ok", "[2] read() -> 9"])
+    expect(marked.last).to_be_in_viewport(ratio=1)
+    bars = page.locator(".timeline .bar").evaluate_all(BOXES_OF_TEXTS)
+    assert all(one["left"] < one["right"] < other["left"] for one, other in itertools.pairwise(bars)), bars
+    expect_to_fit(page, "history")
+    marked.first.click()
+    expect(page.locator("#clock")).to_have_text("8.510 s")
+    expect(marked.last).to_have_class("conflicting later")
+
+
+def look_at_failed_experiments(page: Page) -> None:
+    Path("failing.lua").write_text(FAILING)
+    for name, sizes, heading, plots in (("some", [1, 2, 3], "2 of 6", 1), ("all", [3, 4], "4 of 4", 0)):
+        Path(f"{name}.toml").write_text(SWEEP.format(sizes=sizes))
+        splay("experiment", "run", f"{name}.toml")
+        page.goto(Path(f"runs/experiments/{name}/report.html").absolute().as_uri())
+        failures = page.locator("h1 + .failed-runs")
+        expect(failures.locator("h2")).to_have_text(f"{heading} runs failed")
+        expect(failures.locator("p").nth(1)).to_contain_text("such as the one with size = 3, seed 1")
+        expect(failures.locator("p").nth(1)).to_contain_text("<b>too large</b>")
+        expect(failures.locator("pre").first).to_contain_text("size=3")
+        expect(page.locator("figure")).to_have_count(plots)
+        expect_to_fit(page, f"{name}-failed")
 
 
 def look_at_broadcast(page: Page) -> None:
@@ -209,7 +275,15 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as folder, sync_playwright() as playwright:
         os.chdir(folder)
         browser = playwright.chromium.launch(executable_path=os.environ["BROWSER"])
-        for look in (look_at_ring, look_at_markup, look_at_violation, look_at_broadcast, look_inside_run):
+        for look in (
+            look_at_ring,
+            look_at_markup,
+            look_at_violation,
+            look_at_failed_history,
+            look_at_failed_experiments,
+            look_at_broadcast,
+            look_inside_run,
+        ):
             page = browser.new_page(viewport={"width": 1366, "height": 768})
             page.set_default_timeout(1000 * TIMEOUT_SECONDS)
             errors: list[str] = []

@@ -9,15 +9,21 @@ const SEARCHED_LINES = 200_000;
 const WIDTH = 320;
 const HEIGHT = 90;
 
+/** More steps of the y axis would leave no room for their labels. */
+const MAX_STEPS = 4;
+
 const count = (value) => (value >= 100 || Number.isInteger(value) ? Math.round(value).toLocaleString() : value.toPrecision(3));
+
+/** @param {number} value A round number, which needs no trailing zeros. */
+const round = (value) => value.toLocaleString(undefined, { maximumSignificantDigits: 3 });
 
 /** Quantities of the counters. Rows cover a second, later a minute: all but live instances are shown for each second. */
 const QUANTITIES = [
   ["live instances", (row) => row.live, count],
   ["messages per second", (row) => row.messages / row.length, count],
-  ["bytes sent per second", (row) => row.bytes / row.length, size],
+  ["bytes sent per second", (row) => row.bytes / row.length, size, (value) => (value < 1000 ? `${round(value)} B` : size(value))],
   ["remote calls per second", (row) => row.calls / row.length, count],
-  ["CPU time per second", (row) => row.cpu_seconds / row.length, (value) => `${value.toFixed(2)} s`],
+  ["CPU time per second", (row) => row.cpu_seconds / row.length, (value) => `${count(value)} s`, (value) => `${round(value)} s`],
 ];
 
 function svg(tag, attributes, ...children) {
@@ -28,35 +34,49 @@ function svg(tag, attributes, ...children) {
 }
 
 /**
+ * Round values at equal distances, in ascending order, that enclose zero and all these values.
+ * @param {number[]} values
+ */
+function ticksOf(values) {
+  const [low, top] = [Math.min(0, ...values), Math.max(0, ...values)];
+  if (low === top) return [0, 1];
+  const least = Math.max((top - low) / MAX_STEPS, values.every(Number.isInteger) ? 1 : 0);
+  const power = 10 ** Math.floor(Math.log10(least));
+  const step = [1, 2, 5, 10].map((factor) => factor * power).find((size) => size >= least);
+  const [first, last] = [Math.floor(low / step), Math.ceil(top / step)];
+  return Array.from({ length: last - first + 1 }, (_, index) => (first + index) * step);
+}
+
+/**
  * A chart of points [seconds, value]. The pointer shows the value below it.
- * @param {{title: string, points: number[][], written: (value: number) => string, mean: number}} series
+ * @param {{title: string, points: number[][], written: (value: number) => string, label?: (tick: number) => string,
+ *   mean: number}} series
  * @param {{end: number, isOver: boolean, faults: {seconds: number, text: string}[]}} frame What all charts of the job share.
  */
-function chart({ title, points, written, mean }, { end, isOver, faults }) {
+function chart({ title, points, written, label = round, mean }, { end, isOver, faults }) {
   const top = Math.max(...points.map(([, value]) => value));
-  const low = Math.min(0, ...points.map(([, value]) => value));
+  const ticks = ticksOf(points.map(([, value]) => value));
   const x = (seconds) => (seconds / (end || 1)) * WIDTH;
-  const y = (value) => HEIGHT - 2 - ((value - low) / (top - low || 1)) * (HEIGHT - 6);
+  const y = (value) => HEIGHT * (1 - (value - ticks[0]) / (ticks.at(-1) - ticks[0]));
+  const levels = ticks.map((tick) => svg("line", { class: "level", x1: 0, x2: WIDTH, y1: y(tick), y2: y(tick) }));
   const line = points.map(([seconds, value]) => `${x(seconds).toFixed(1)},${y(value).toFixed(1)}`).join(" ");
   const headline = isOver ? `${written(mean)} on average` : written(points.at(-1)[1]);
   const told = h("b", null, headline);
   const marks = faults.map(({ seconds, text }) =>
     svg("line", { class: "fault", y1: 0, y2: HEIGHT, x1: x(seconds), x2: x(seconds) }, svg("title", {}, text)));
-  const mark = svg("line", { class: "mark", y1: 0, y2: HEIGHT, x1: -1, x2: -1 });
+  const mark = svg("line", { class: "mark", y1: 0, y2: HEIGHT });
   const picture = svg("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", role: "img", "aria-label": title },
-    ...marks, svg("polyline", { points: line }), mark);
+    ...levels, ...marks, svg("polyline", { points: line }), mark);
   picture.addEventListener("pointermove", (event) => {
     const at = (event.offsetX / picture.clientWidth) * end;
     const [seconds, value] = points.reduce((best, point) => (Math.abs(point[0] - at) < Math.abs(best[0] - at) ? point : best));
     told.textContent = `${written(value)} at ${span(seconds)}`;
     for (const side of ["x1", "x2"]) mark.setAttribute(side, x(seconds));
   });
-  picture.addEventListener("pointerleave", () => {
-    told.textContent = headline;
-    for (const side of ["x1", "x2"]) mark.setAttribute(side, -1);
-  });
+  picture.addEventListener("pointerleave", () => (told.textContent = headline));
   const caption = h("figcaption", null, told, h("span", { class: "dim" }, `peak ${written(top)}`), h("span", { class: "dim" }, title));
-  return h("figure", { class: "card chart" }, caption, picture,
+  return h("figure", { class: "card chart" }, caption,
+    h("div", { class: "dim y-axis" }, ticks.map((tick) => h("span", null, label(tick)))), picture,
     h("div", { class: "dim axis" }, h("span", null, "0 s"), h("span", null, span(end / 2)), h("span", null, span(end))));
 }
 
@@ -129,8 +149,8 @@ export function charts({ signal, attempt }, id) {
     }
     // An ended job's last row covers only part of a second, which would lower the means.
     const complete = job.ended_at ? rows.filter((row) => row.seconds <= job.ended_at - job.started_at) : rows.slice(0, -5);
-    const counted = QUANTITIES.map(([title, of, written]) => ({
-      title, written, points: complete.map((row) => [row.seconds, of(row)]), mean: meanOf(complete.map((row) => [of(row), row.length])),
+    const counted = QUANTITIES.map(([title, of, written, label]) => ({
+      title, written, label, points: complete.map((row) => [row.seconds, of(row)]), mean: meanOf(complete.map((row) => [of(row), row.length])),
     }));
     const all = [...counted, ...measures.series(job.started_at)].filter(({ points }) => points.length > 1);
     const frame = {

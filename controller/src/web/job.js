@@ -4,7 +4,7 @@ import { download, follow, get, post, text } from "./api.js";
 import { charts } from "./charts.js";
 import { often } from "./jobs.js";
 import { overlay } from "./overlay.js";
-import { ago, clock, h, isAtTimeLimit, jobState, progress, shower, size, span, table, when, zone } from "./page.js";
+import { ago, clock, h, instanceCounts, isAtTimeLimit, jobState, shower, size, span, table, when, zone } from "./page.js";
 
 /** Lines kept on the page; the whole log can be downloaded. */
 const MOST_LINES = 5000;
@@ -23,11 +23,8 @@ function figures(job) {
   const { start_skew: skew, churn } = job;
   const used = job.members.map((member) => member.current_usage ?? member.usage).filter(Boolean);
   const sum = (field) => used.reduce((total, usage) => total + usage[field], 0);
-  const [count, how] = progress(job);
   const ms = (value) => `${value.toFixed(1)} ms`;
   return h("div", { class: "cards" },
-    figure(`${count} / ${job.instances}`, `instances ${how}`),
-    job.failed > 0 && figure(job.failed, "failed"),
     job.started_at && figure(span((job.ended_at ?? Date.now() / 1000) - job.started_at), job.ended_at ? "ran for" : "running for"),
     skew && figure(ms(skew.p99_ms), "start skew, 99th percentile"),
     churn && figure(`${churn.done} / ${churn.steps}`, "churn events"),
@@ -223,6 +220,7 @@ export async function job(page, id) {
     if (page.signal.aborted) return;
     above([found, found.ended_at == null && Date.now()], () => [
       h("div", { class: "row" }, h("h1", null, found.name || id), jobState(found), h("span", { class: "dim wide" }, found.why), actions(found, page)),
+      h("p", { class: found.failed > 0 ? "counts failed" : "counts" }, instanceCounts(found)),
       h("div", { class: "dim" }, `${id}, submitted by ${found.owner} on ${when(found.submitted_at)}, ${ago(found.submitted_at)}; seed ${found.seed}${found.private ? "; private" : ""}`),
       found.submission.exclusive && h("div", { class: "dim" }, "Exclusive: no other job runs on its machines."),
       ...parameters(found.submission), checks(found), figures(found), failures(found, choose), instances(found, choose), running(found),

@@ -1,7 +1,7 @@
 // The list of jobs.
 
 import { get } from "./api.js";
-import { ago, h, jobState, progress, shower, span, table } from "./page.js";
+import { ago, h, instanceCounts, jobState, outcome, shower, span, table } from "./page.js";
 
 /** Jobs on a page. */
 const SHOWN = 100;
@@ -21,13 +21,10 @@ export async function often({ signal, attempt }, look) {
 }
 
 function row(job) {
-  const [count, how] = progress(job);
   const took = job.started_at == null ? "" : span((job.ended_at ?? Date.now() / 1000) - job.started_at);
-  const bar = h("progress", { max: job.instances, value: count });
-  const counts = `${count} of ${job.instances} ${how}`;
   return [
     h("a", { href: `#/jobs/${job.id}` }, job.name || job.id), jobState(job),
-    h("span", null, bar, " ", counts, job.failed > 0 && h("span", { class: "failed" }, `, ${job.failed} failed`)),
+    h("span", { class: job.failed > 0 && "failed" }, instanceCounts(job)),
     h("span", { class: "wrap" }, job.why), job.owner, ago(job.submitted_at), took,
   ];
 }
@@ -45,7 +42,8 @@ export async function jobs(page, before) {
     const query = { limit: words.length > 0 ? SEARCHED : SHOWN + 1, ...(before && { before }) };
     const [latest, health] = await Promise.all([get("/jobs", {}, query), get("/health")]);
     if (page.signal.aborted || filter.value !== wanted) return;
-    const all = latest.filter((job) => words.every((word) => `${job.id} ${job.name} ${job.owner} ${job.state} ${job.verdict}`.toLowerCase().includes(word)));
+    const searched = (job) => `${job.id} ${job.name} ${job.owner} ${job.state} ${outcome(job)} ${job.verdict}`.toLowerCase();
+    const all = latest.filter((job) => words.every((word) => searched(job).includes(word)));
     const found = all.slice(-SHOWN);
     const active = found.some((job) => job.ended_at == null);
     const older = all.length > SHOWN && h("a", { href: `#/jobs?before=${encodeURIComponent(found[0].id)}` }, "Older jobs");

@@ -17,8 +17,8 @@ export function table(titles, rows) {
   const right = titles.map((title) => title.startsWith(">"));
   const cell = (tag) => (content, at) => h(tag, right[at] ? { class: "number" } : null, content);
   const head = titles.map((title, at) => cell("th")(title.replace(/^>/, ""), at));
-  return h("table", null, h("thead", null, h("tr", null, head)),
-    h("tbody", null, rows.map((row) => h("tr", null, row.map(cell("td"))))));
+  const body = rows.map((row) => h("tr", null, row.map(cell("td"))));
+  return h("div", { class: "scrolls" }, h("table", null, h("thead", null, h("tr", null, head)), h("tbody", null, body)));
 }
 
 export const state = (name) => h("span", { class: `state ${name}` }, name.replace("_", " "));
@@ -30,26 +30,53 @@ export const state = (name) => h("span", { class: `state ${name}` }, name.replac
 export const isAtTimeLimit = (job) => job.state === "killed" && job.why.startsWith("it reached its time limit");
 
 /**
- * A job's state and verdict. A job that has ended is only green if its checks leave no doubt.
- * @param {{state: string, why: string, verdict: string, started_at: ?number}} job
+ * @typedef {{state: string, why: string, verdict: string, started_at: ?number, instances: number, running: number,
+ *   finished: number, failed: number, thread_errors: number}} JobSummary
  */
-export function jobState(job) {
-  const { verdict, started_at: started } = job;
-  const name = isAtTimeLimit(job) ? "ended" : job.state;
-  if (verdict === "none" || started == null) return state(name);
-  const text = verdict === "unchecked" ? verdict : `checks ${verdict}`;
-  const colour = name === "ended" || verdict === "violated" ? verdict : name;
-  return h("span", { class: `state ${colour}` }, `${name}, ${text}`);
+
+/** @param {JobSummary} job */
+const hasFailures = (job) => job.failed > 0 || job.thread_errors > 0;
+
+/**
+ * What became of a job. `outcome_text` in the `splay` command uses the same words.
+ * @param {JobSummary} job
+ */
+export function outcome(job) {
+  if (job.state !== "ended" && !isAtTimeLimit(job)) return job.state.replace("_", " ");
+  return hasFailures(job) ? "ended with failures" : "ended";
 }
 
 /**
- * How many of a job's instances are doing well, and in what way.
- * @param {{state: string, why: string, ended_at: ?number, instances: number, running: number, finished: number, failed: number}} job
- * @returns {[number, string]}
+ * What became of a job's instances: `20 instances, 18 finished, 2 failed`. So does `instances_text` in the `splay` command.
+ * @param {JobSummary} job
  */
-export function progress(job) {
-  if (job.ended_at == null) return [job.running, "running"];
-  return isAtTimeLimit(job) ? [job.instances - job.failed, "ended normally"] : [job.finished, "finished"];
+export function instanceCounts(job) {
+  const counts = ["running", "finished", "failed"].filter((what) => job[what] > 0).map((what) => `${job[what]} ${what}`);
+  const hasRun = job.started_at != null && ["ended", "killed"].includes(job.state);
+  if (hasRun && job.failed === 0 && job.finished < job.instances) counts.push("none failed");
+  return [`${job.instances} ${job.instances === 1 ? "instance" : "instances"}`, ...counts].join(", ");
+}
+
+/**
+ * The class that colours a job's outcome. A job is only green if no instance has failed, and its checks leave no doubt.
+ * @param {JobSummary} job
+ */
+function colourOf(job) {
+  if (job.verdict === "violated") return "violated";
+  if (job.state === "running" && hasFailures(job)) return "running troubled";
+  if (job.state !== "ended" && !isAtTimeLimit(job)) return job.state;
+  if (hasFailures(job)) return "failed";
+  return job.verdict === "none" ? "ended" : job.verdict;
+}
+
+/**
+ * A job's outcome and verdict.
+ * @param {JobSummary} job
+ */
+export function jobState(job) {
+  const hasVerdict = job.verdict !== "none" && job.started_at != null;
+  const verdict = job.verdict === "unchecked" ? job.verdict : `checks ${job.verdict}`;
+  return h("span", { class: `state ${colourOf(job)}` }, hasVerdict ? `${outcome(job)}, ${verdict}` : outcome(job));
 }
 
 /** `12.4 MB` */
@@ -86,13 +113,16 @@ export const zone = TIME_OF_DAY.resolvedOptions().timeZone;
  */
 export const clock = (at) => TIME_OF_DAY.format(at * 1000);
 
-/** Skips rendering if nothing has changed, so that the scroll position stays. */
+/** Skips rendering if nothing has changed, and keeps the tables' scroll positions otherwise. */
 export function shower(main) {
   let shown;
   return (key, make) => {
     const text = JSON.stringify(key);
     if (text === shown) return;
     shown = text;
+    const tables = () => [...main.querySelectorAll(".scrolls")];
+    const positions = tables().map((box) => box.scrollLeft);
     main.replaceChildren(...[make()].flat().filter(Boolean));
+    tables().forEach((box, index) => (box.scrollLeft = positions[index] ?? 0));
   };
 }

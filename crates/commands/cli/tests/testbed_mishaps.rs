@@ -18,9 +18,12 @@ fn a_job_that_lost_its_threads_is_no_success() {
     command.env("XDG_CONFIG_HOME", workspace.path()).timeout(Duration::from_secs(60));
     let outcome = Outcome::of(command).ended(0);
     assert!(
-        outcome.err.contains(" ended: 3 instances, 0 finished, 3 failed; 3 threads died of errors\n"),
+        outcome.err.contains(" ended with failures: 3 instances, 3 failed; 3 threads died of errors\n"),
         "{outcome:#?}"
     );
+    assert!(outcome.out.contains("state       ended with failures"), "{outcome:#?}");
+    assert!(outcome.out.contains(" error: lost.lua:2: on purpose\n"), "{outcome:#?}");
+    assert!(!outcome.out.contains(" DIE "), "{outcome:#?}");
     assert!(outcome.out.contains("status 1\n"), "{outcome:#?}");
     assert!(!outcome.out.contains("3 finished"), "{outcome:#?}");
     let ended = |line: &&str| line.contains(" failed ") && line.ends_with("a thread died of an error");

@@ -1,6 +1,7 @@
 //! The report of an experiment: a table for the terminal, plots, and one page that holds all of it.
 
 mod checks;
+mod failures;
 mod fault_marks;
 mod headings;
 mod labels;

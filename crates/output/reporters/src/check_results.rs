@@ -12,7 +12,7 @@ use splay_report::{CheckReport, InstanceNumber, VERDICT};
 
 use crate::coverage::Coverage;
 pub use crate::histories::Undecided;
-use crate::histories::{self, HistoryResult, RecordedHistory, Strength, TimedOperation};
+use crate::histories::{self, HistoryResult, RecordedHistory, Strength, TimedOperation, Timeline};
 use crate::machines::MachineClock;
 
 /// Time for the check of a history, if no option says otherwise.
@@ -45,13 +45,16 @@ pub struct Violation {
     /// The operations that contradict each other.
     #[serde(skip)]
     pub operations: Vec<TimedOperation>,
+    /// For a history, the operations that the trace viewer draws.
+    #[serde(skip)]
+    pub timeline: Option<Timeline>,
 }
 
 impl Violation {
     /// A violation that only the complete run shows.
     fn at_end(at: Duration, name: &str, message: String) -> Violation {
         let name = name.to_owned();
-        Violation { at, instance: None, name, message, concerned: Vec::new(), operations: Vec::new() }
+        Violation { at, instance: None, name, message, concerned: Vec::new(), operations: Vec::new(), timeline: None }
     }
 }
 
@@ -99,8 +102,8 @@ impl CheckResults {
         match check.clone() {
             CheckReport::Violated { name, message, kind, .. } => {
                 let concerned = if kind.is_about_all_nodes() { Vec::new() } else { vec![instance] };
-                let (instance, operations) = (Some(instance), Vec::new());
-                self.violations.push(Violation { at, instance, name, message, concerned, operations });
+                let (instance, operations, timeline) = (Some(instance), Vec::new(), None);
+                self.violations.push(Violation { at, instance, name, message, concerned, operations, timeline });
             }
             CheckReport::Stage { name, kind, stage } => self.advance(name, kind, stage),
             CheckReport::Excused { name, .. } => drop(self.excused.insert(name)),
@@ -216,10 +219,11 @@ impl CheckResults {
                     self.undecided.push(undecided);
                     Err(Gap::TooLong)
                 }
-                HistoryResult::Violated { message, concerned, operations } => {
+                HistoryResult::Violated { message, concerned, operations, timeline } => {
                     self.violations.push(Violation {
                         concerned,
                         operations,
+                        timeline,
                         ..Violation::at_end(at, &name, message)
                     });
                     continue;

@@ -1,8 +1,10 @@
 //! Collects the events of a history of `check.history`, and judges it at the end of the run.
 
 mod describe;
+mod timeline;
 
 pub use describe::{call_and_result, describe_violation};
+pub use timeline::{Moment, TimedOperation, Timeline};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,7 +19,7 @@ use splay_report::checks::{Check, CheckState, Gap};
 use splay_report::{InstanceNumber, Session};
 
 use crate::machines::{MAX_CLOCK_ERROR, MachineClock};
-use describe::MAX_OPERATIONS;
+use describe::{MAX_OPERATIONS, lists_contradiction};
 
 /// The search by each of the first clocks gets the whole budget. All further ones share as much again, so that
 /// many machines don't hold up a controller. If a share is too small, the history counts as too long.
@@ -217,12 +219,13 @@ pub(crate) enum HistoryResult {
         message: String,
         concerned: Vec<InstanceNumber>,
         operations: Vec<TimedOperation>,
+        timeline: Option<Timeline>,
     },
 }
 
 impl HistoryResult {
     fn invalid(message: String) -> HistoryResult {
-        HistoryResult::Violated { message, concerned: Vec::new(), operations: Vec::new() }
+        HistoryResult::Violated { message, concerned: Vec::new(), operations: Vec::new(), timeline: None }
     }
 }
 
@@ -382,15 +385,15 @@ fn judge_in_order(
                 }),
                 concerned: involved.into_iter().collect(),
                 operations: timed_operations(&why, &times),
+                timeline: Some(Timeline::of(&history, &why, &times)),
             }
         }
     }
 }
 
 fn timed_operations(why: &splay_history::Violation, times: &[Duration]) -> Vec<TimedOperation> {
-    let is_listed = why.contradiction.len() <= MAX_OPERATIONS || why.anomaly.is_some();
     let latest = &why.contradiction[why.contradiction.len().saturating_sub(MAX_OPERATIONS)..];
-    let operations = if is_listed { latest } else { &why.unexplained };
+    let operations = if lists_contradiction(why) { latest } else { &why.unexplained };
     let time_of = |event: u64| times.get(event as usize - 1).copied();
     let timed = |operation: &Operation| {
         let began = time_of(operation.called)?;

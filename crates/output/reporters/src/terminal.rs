@@ -370,7 +370,7 @@ const LUA_ERRORS: [&str; 6] = [
 ];
 
 /// A thread's error without the original SPLAY's `thread: 0x... DIE (error: ...)` around its message, which only the logs keep.
-fn thread_error(error: &str) -> String {
+pub fn thread_error(error: &str) -> String {
     let Some((_, rest)) = error.split_once(" DIE (error: ") else { return error.to_owned() };
     // The message is followed by nothing, a source excerpt or a traceback.
     let ends = [")\n --> ", ")\nstack traceback:"].iter().filter_map(|end| rest.find(end));

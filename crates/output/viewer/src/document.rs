@@ -19,7 +19,7 @@ macro_rules! modules {
 const MODULES: &[(&str, &str)] = modules!(
     "app" "canvas" "census" "charts" "controls" "data" "diagram" "dom" "format" "grid" "labels" "layout" "legend"
     "main" "overlay" "panel" "panel-message" "panel-node" "panel-run" "player" "questions" "run" "scene" "search"
-    "server" "sorted" "strip" "styles" "summary" "time-axis"
+    "server" "sorted" "strip" "styles" "summary" "time-axis" "timeline"
 );
 
 const PAGE: &str = include_str!("../page/page.html");

@@ -24,6 +24,7 @@ mod connections;
 pub mod document;
 mod events;
 pub mod explanation;
+mod histories;
 mod messages;
 mod recorder;
 mod states;

@@ -25,6 +25,7 @@ use super::census::{Census, Counts};
 use super::connections::Connections;
 use super::events::{Events, FaultPeriod};
 use super::explanation::{Explanation, ExplanationLine};
+use super::histories::timelines;
 use super::messages::{Columns, Messages};
 use super::states::{self, State, States, difference, state_of};
 use super::traffic::Traffic;
@@ -44,6 +45,7 @@ struct Collected {
     messages: Messages,
     connections: Connections,
     events: Events,
+    histories: Vec<Json>,
     /// By position: identifiers on a ring.
     places: BTreeMap<u32, View>,
     /// Kinds of links between instances, which are fields of the states.
@@ -124,6 +126,7 @@ struct RunData<'a> {
     faults: Vec<FaultPeriod>,
     #[serde(flatten)]
     events: &'a Events,
+    histories: &'a [Json],
     explanation: Option<Json>,
     omissions: Option<&'a str>,
 }
@@ -217,6 +220,7 @@ impl ViewerRecorder {
             connections: &page.connections,
             faults: page.events.faults(run.instances, |node| page.shown.contains_key(&node)),
             events: &page.events,
+            histories: &page.histories,
             explanation: head.explanation.map(|explanation| explanation_data(explanation, &messages)),
             omissions: omissions.as_deref(),
         };
@@ -367,7 +371,9 @@ impl Reporter for ViewerEvents {
     }
 
     fn finish(&mut self, run_state: &RunState) -> Result<(), ReporterError> {
-        self.0.lock().events.backdate(run_state.check_results().violations());
+        let (mut page, violations) = (self.0.lock(), run_state.check_results().violations());
+        page.events.backdate(violations);
+        page.histories = timelines(violations);
         Ok(())
     }
 }

@@ -20,7 +20,7 @@ use splay_report::checks::{Checks, word_of};
 use splay_reporters::instance_set::InstanceSet;
 
 use crate::testbed::client::path_segment;
-use crate::testbed::outcome::{move_text, state_text};
+use crate::testbed::outcome::{instances_text, move_text, outcome_text, reached_state_text, state_text};
 use crate::testbed::table::Table;
 use crate::testbed::times::{ago, local_time, now, span};
 use crate::testbed::{ControllerArgs, STATUSES, fetch_job};
@@ -36,6 +36,8 @@ const MAX_ROWS: usize = 40;
 ))]
 pub struct JobsArgs {
     /// List only jobs in this state (queued, running, ended ...); repeatable.
+    ///
+    /// These are the states of --json, in which a job that reached its time limit is `killed`.
     #[arg(long, value_name = "STATE", value_parser = state)]
     state: Vec<JobState>,
     /// List only jobs that haven't finished.
@@ -87,8 +89,8 @@ pub fn list(args: JobsArgs) -> Result<ExitCode, Failure> {
             "OWNER",
             "STATE",
             ">INSTANCES",
-            ">RUN",
-            ">DONE",
+            ">RUNNING",
+            ">FINISHED",
             ">FAILED",
             "CHECKS",
             "SUBMITTED",
@@ -100,7 +102,7 @@ pub fn list(args: JobsArgs) -> Result<ExitCode, Failure> {
                 job.id.clone(),
                 job.name.clone(),
                 job.owner.clone(),
-                state_text(job.state),
+                outcome_text(job),
                 job.instances.to_string(),
                 job.running.to_string(),
                 job.finished.to_string(),
@@ -277,15 +279,9 @@ fn about(job: &Job, only: Option<&InstanceSet>, all: bool) -> String {
     field("groups", sizes_in_environment(&job.submission.environment.variables));
     field("releases", job.releases.join(", "));
     field("owner", summary.owner.clone());
-    field("state", format!("{}{why}", state_text(summary.state)));
+    field("state", format!("{}{why}", outcome_text(summary)));
     field("checks", verdict_text(job));
-    field(
-        "instances",
-        format!(
-            "{}: {} running, {} finished, {} failed",
-            summary.instances, summary.running, summary.finished, summary.failed
-        ),
-    );
+    field("instances", instances_text(summary));
     let kept = |seats: u32| format!("no other job on its machines, which have {seats} seats");
     field("exclusive", summary.kept_seats.filter(|seats| *seats > 0).map_or_else(String::new, kept));
     field(
@@ -370,7 +366,7 @@ fn history(job: &Job) -> String {
     for event in &job.history {
         let what = match &event.what {
             JobEventKind::State { state, why } if why.is_empty() => state_text(*state),
-            JobEventKind::State { state, why } => format!("{} ({why})", state_text(*state)),
+            JobEventKind::State { state, why } => format!("{} ({why})", reached_state_text(*state, why)),
             JobEventKind::Moved { position, from, to } => move_text(*position, from, to),
             JobEventKind::Note { text } => text.clone(),
             JobEventKind::Started { .. }

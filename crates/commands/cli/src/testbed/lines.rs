@@ -2,7 +2,8 @@
 
 use anstyle::{AnsiColor, Style};
 use splay_protocol::api::LogLine;
-use splay_reporters::terminal::COLOURS;
+use splay_protocol::sample_line::SampleLine;
+use splay_reporters::terminal::{COLOURS, thread_error};
 
 use super::times::log_time;
 
@@ -52,6 +53,16 @@ impl LineFormat {
             _ => Style::new(),
         };
         format!("{instance}{who}{instance:#} {dimmed}{when}{dimmed:#} {tone}{text}{tone:#}\n")
+    }
+}
+
+/// The line as `splay run` would print it; `None`: it's a sample. If a program prints what looks like a sample, splayd puts a
+/// space before it.
+pub fn as_in_a_run(line: LogLine) -> Option<LogLine> {
+    match line.kind.as_str() {
+        "out" if SampleLine::resembles(line.text.as_bytes()) => None,
+        "err" if line.text.starts_with("[splay.events] E: ") => Some(LogLine { text: thread_error(&line.text), ..line }),
+        _ => Some(line),
     }
 }
 

@@ -1,6 +1,6 @@
 //! The end of a job as an exit status and as text. Pure.
 
-use splay_protocol::api::{JobState, JobSummary, thread_deaths};
+use splay_protocol::api::{JobState, JobSummary, TIME_LIMIT, thread_deaths};
 
 /// Exit statuses of `--wait`, for `--help`.
 pub const STATUSES: &str = "\
@@ -34,16 +34,41 @@ pub fn state_text(state: JobState) -> String {
     state.name().replace('_', " ")
 }
 
-/// Describes a job: `job 7 ended: 20 instances, 20 finished`.
-pub fn summary_text(job: &JobSummary) -> String {
-    let instances = splay_reporters::summary::instances(job.instances);
-    let mut text =
-        format!("job {} {}: {instances}, {} finished", job.id, state_text(job.state), job.finished);
-    for (count, what) in [(job.failed, "failed"), (job.running, "running")] {
+/// Like [`state_text`]. The API counts a job at its time limit as killed, but that is the usual way to end a measurement.
+pub fn reached_state_text(state: JobState, why: &str) -> String {
+    let is_at_limit = state == JobState::Killed && why.starts_with(TIME_LIMIT);
+    state_text(if is_at_limit { JobState::Ended } else { state })
+}
+
+/// What became of a job. `outcome` in the controller's `web/page.js` uses the same words.
+pub fn outcome_text(job: &JobSummary) -> String {
+    let has_ended = job.state == JobState::Ended || job.is_at_time_limit();
+    if has_ended && (job.failed > 0 || job.thread_errors > 0) {
+        return "ended with failures".to_owned();
+    }
+    reached_state_text(job.state, &job.why)
+}
+
+/// What became of a job's instances: `20 instances, 18 finished, 2 failed`. So does `instanceCounts` in `web/page.js`.
+pub fn instances_text(job: &JobSummary) -> String {
+    let mut text = splay_reporters::summary::instances(job.instances);
+    for (count, what) in [(job.running, "running"), (job.finished, "finished"), (job.failed, "failed")] {
         if count > 0 {
             text.push_str(&format!(", {count} {what}"));
         }
     }
+    // The others were stopped with the job or by churn.
+    let has_run = job.started_at.is_some() && matches!(job.state, JobState::Ended | JobState::Killed);
+    if has_run && job.failed == 0 && job.finished < job.instances {
+        text.push_str(", none failed");
+    }
+    text
+}
+
+/// Describes a job: `job 7 ended: 20 instances, 20 finished`.
+pub fn summary_text(job: &JobSummary, is_violated: bool) -> String {
+    let checks = if is_violated { ", checks violated" } else { "" };
+    let mut text = format!("job {} {}{checks}: {}", job.id, outcome_text(job), instances_text(job));
     if let Some(deaths) = thread_deaths(job.thread_errors) {
         text.push_str(&format!("; {deaths}"));
     }
@@ -71,6 +96,27 @@ pub fn move_text(position: u32, from: &str, to: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_outcome_tells_failures_and_time_limits_from_other_ends() {
+        let limit = "it reached its time limit of 4 s";
+        for (state, why, finished, failed, text) in [
+            ("ended", "", 4, 0, "ended: 4 instances, 4 finished"),
+            ("ended", "", 0, 4, "ended with failures: 4 instances, 4 failed"),
+            ("killed", limit, 0, 0, "ended: 4 instances, none failed"),
+            ("killed", limit, 1, 1, "ended with failures: 4 instances, 1 finished, 1 failed"),
+            ("killed", "by ann", 0, 1, "killed: 4 instances, 1 failed"),
+            ("failed", "broken", 0, 0, "failed: 4 instances"),
+        ] {
+            let job = serde_json::json!({
+                "id": "7", "name": "", "owner": "", "state": state, "why": why, "instances": 4, "running": 0,
+                "finished": finished, "failed": failed, "submitted_at": 1.0, "started_at": 2.0, "ended_at": 3.0,
+            });
+            let reason = if why.is_empty() { String::new() } else { format!(" ({why})") };
+            let job = serde_json::from_value(job).unwrap();
+            assert_eq!(summary_text(&job, false), format!("job 7 {text}{reason}"));
+        }
+    }
 
     #[test]
     fn statuses_are_told_in_the_help() {

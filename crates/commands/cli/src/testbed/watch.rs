@@ -12,14 +12,14 @@ use splay_common::failure::{
 use splay_common::interrupt;
 use splay_model::departure::Severity;
 use splay_model::quantity::counted;
-use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill};
+use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill, LogLine};
 use splay_report::checks::{CheckState, Checks};
 use splay_reporters::conditions::{departure_of_note, mixed_releases};
 
 use super::client::{Client, path_segment, retry};
 use super::delivery::Delivery;
 use super::follow::{self, JobUpdate};
-use super::lines::LineFormat;
+use super::lines::{LineFormat, as_in_a_run};
 use super::missing_results::STATUS_MISSING_RESULTS;
 use super::outcome::{exit_status, goes_on_text, move_text, state_text, summary_text};
 use super::{checks, coloured, fetch_job, fetch_results, print};
@@ -58,6 +58,8 @@ struct JobWatch {
     delivery: Delivery,
     /// The controller's notes that spoil the results.
     flaws: Vec<String>,
+    /// The number of samples in the log, which aren't printed.
+    samples: u64,
 }
 
 /// Follows the job and returns the exit status of the command.
@@ -95,6 +97,7 @@ pub fn watch(client: Client, id: &str, instances: u32, options: WatchOptions) ->
         killed: false,
         delivery: Delivery::default(),
         flaws: Vec::new(),
+        samples: 0,
     };
     watch.run(&received, lines)
 }
@@ -114,7 +117,7 @@ impl JobWatch {
             match update {
                 Some(JobUpdate::Event(event)) => self.event(&event)?,
                 Some(JobUpdate::Line(line)) => {
-                    self.line(&line)?;
+                    self.line(line)?;
                     over = over.map(|_| Instant::now());
                 }
                 Some(JobUpdate::ControllerLost(why)) => self.print_note(&format!("{why}; retrying")),
@@ -197,16 +200,20 @@ impl JobWatch {
         Ok(())
     }
 
-    fn line(&mut self, line: &splay_protocol::api::LogLine) -> Result<(), Failure> {
+    fn line(&mut self, line: LogLine) -> Result<(), Failure> {
         if self.options.json {
             return print(&format!("{}\n", serde_json::json!({ "line": line })));
         }
+        let Some(line) = as_in_a_run(line) else {
+            self.samples += 1;
+            return Ok(());
+        };
         if self.format.started_at.is_none()
             && let Ok(job) = fetch_job(&self.client, &self.id)
         {
             self.format.started_at = job.summary.started_at;
         }
-        let text = self.format.line(line);
+        let text = self.format.line(&line);
         self.bar.suspend(|| print(&text))
     }
 
@@ -233,6 +240,8 @@ impl JobWatch {
             retry(|| checks::fetch(&self.client, &job, self.options.check_time))?.unzip();
         let mut conditions = conditions.unwrap_or_default();
         conditions.flaws.extend(self.flaws.drain(..));
+        let is_violated = checks.as_ref().is_some_and(|checks| checks.has(CheckState::Violated));
+        let outcome = summary_text(&job.summary, is_violated);
         if job.summary.is_at_time_limit() && self.options.ends_at_limit {
             job.summary.state = JobState::Ended;
         }
@@ -254,13 +263,17 @@ impl JobWatch {
             let end = serde_json::json!({ "job": job.summary, "checks": checks, "hosts": conditions.hosts(), "outages": conditions.outages(), "missing_results": missing.count(), "interrupted_splayds": missing.interrupted_splayds });
             print(&format!("{end}\n"))?;
         } else {
+            if self.samples > 0 {
+                let samples = counted(self.samples, "sample");
+                self.print_note(&format!("the job measured {samples}: see `splay logs {}`", self.id));
+            }
             for line in checks.iter().flat_map(Checks::lines) {
                 print_status(&line);
             }
-            if checks.as_ref().is_some_and(|checks| checks.has(CheckState::Violated)) {
+            if is_violated {
                 print_status(&format!("to see what went wrong: splay job {} --checks", self.id));
             }
-            print_status(&summary_text(&job.summary));
+            print_status(&outcome);
             if missing.count() > 0 {
                 print_status(&format!("{}: `splay results {}` says why", missing.summary(), self.id));
             }
@@ -270,9 +283,7 @@ impl JobWatch {
         }
         Ok(ExitCode::from(match exit_status(&job.summary).unwrap_or(0) {
             _ if self.killed => STATUS_INTERRUPTED,
-            _ if checks.as_ref().is_some_and(|checks| checks.has(CheckState::Violated)) => {
-                STATUS_INSTANCE_FAILED
-            }
+            _ if is_violated => STATUS_INSTANCE_FAILED,
             0 if !conditions.flaws.is_empty() => STATUS_MISSING_RESULTS,
             0 if !missing.is_empty() || !disturbances.is_empty() && !has_moved => STATUS_MISSING_RESULTS,
             0 if checks.as_ref().is_some_and(Checks::has_undecided) => STATUS_UNDECIDED,

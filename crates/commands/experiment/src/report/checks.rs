@@ -82,7 +82,10 @@ impl Report<'_> {
     pub fn check_summary(&self) -> Option<String> {
         let table = self.check_table()?;
         let (held, all) = (self.runs_whose_checks_held(), self.records.len());
-        let line = format!("all checks held in {held} of {all} runs");
+        let line = match held {
+            0 => "no run passed all of its checks".to_owned(),
+            _ => format!("all checks held in {held} of {all} runs"),
+        };
         Some(match table.rows.len() {
             _ if held == all => line,
             ..=MAX_PRINTED_ROWS => format!("{line}:\n{}", table.print(Format::Text).trim_end()),

@@ -1,20 +1,18 @@
-//! Writes report.html: the plots, the table and the commands of all runs.
+//! Writes report.html: the failures, the plots, the table and the commands of all runs.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use splay_chart::number;
 use splay_common::failure::Failure;
-use splay_common::shell::shell_line;
 use splay_common::shipped;
-use splay_model::quantity::counted;
 use splay_overlay_svg::svg::escape;
 use splay_reporters::page::{Cells, report};
 
+use super::failures::commands_html;
 use super::{Report, verdicts};
 use crate::comparison::Comparison;
 use crate::engine::Engine;
-use crate::row::RunRecord;
 use crate::table::Format;
 use crate::table_spec::TableSpec;
 
@@ -33,15 +31,14 @@ impl Report<'_> {
 
     pub(super) fn page(&self, pictures: &[String], comparisons: &[Comparison]) -> Result<String, Failure> {
         let name = self.experiment.title.clone().unwrap_or_else(|| self.store.name());
-        let mut page = String::new();
-        let failed: Vec<&RunRecord> = self.records.iter().filter(|record| !record.succeeded()).collect();
+        let mut page = self.failures_html();
+        let failed = self.records.iter().filter(|record| !record.succeeded()).count();
         // Writing into memory does not fail.
         let _ = writeln!(
             page,
-            "<p>{} of {} runs, {} failed. Means over the {} with their 95 % confidence intervals.</p>",
+            "<p>{} of {} runs, {failed} failed. Means over the {} with their 95 % confidence intervals.</p>",
             self.records.len(),
             self.planned.len(),
-            failed.len(),
             self.experiment
                 .design
                 .repetitions
@@ -56,7 +53,9 @@ impl Report<'_> {
         page += &verdicts::paragraphs(self.conclusions(comparisons));
         for (at, picture) in pictures.iter().enumerate() {
             let files = ["pdf", "svg", "tidy.csv"].map(|ending| format!("plot-{}.{ending}", at + 1));
-            let _ = writeln!(page, "<figure>{picture}<figcaption>{}</figcaption></figure>", links(files));
+            if failed < self.records.len() {
+                let _ = writeln!(page, "<figure>{picture}<figcaption>{}</figcaption></figure>", links(files));
+            }
             page += &self.comparison_html(&self.experiment.plots[at], &comparisons[at]);
         }
         page += &verdicts::paragraphs(self.notes());
@@ -101,22 +100,7 @@ impl Report<'_> {
             let _ = writeln!(page, "<dt>{term}</dt><dd>{}</dd>", escape(&text));
         }
         page += "</dl>\n";
-        for (title, records) in [("Failed runs", failed), ("All runs", self.records.iter().collect())] {
-            if records.is_empty() {
-                continue;
-            }
-            let _ = writeln!(
-                page,
-                "<details><summary>{title}: {}</summary><pre>",
-                counted(records.len(), "command")
-            );
-            for record in records {
-                let reason =
-                    record.reason.as_ref().map(|reason| format!("   # {reason}")).unwrap_or_default();
-                let _ = writeln!(page, "{}{}", escape(&shell_line(&record.command)), escape(&reason));
-            }
-            page += "</pre></details>\n";
-        }
+        page += &commands_html("All runs", &Vec::from_iter(&self.records));
         Ok(report("experiment", &name, Cells::Numbers, &page))
     }
 }

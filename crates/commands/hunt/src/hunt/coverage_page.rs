@@ -23,8 +23,8 @@ pub fn summary(stats: &SearchStats) -> String {
     format!("{}; {faults}{growth}", counted(sizes, "instance"))
 }
 
-/// The page of a finished search.
-pub fn page(name: &str, stats: &SearchStats) -> String {
+/// The page of a finished search. `untried` lists the faults that no run had.
+pub fn page(name: &str, stats: &SearchStats, untried: &str) -> String {
     let flat_end =
         stats.growth.last().filter(|(run, _)| *run < stats.runs).map(|&(_, states)| (stats.runs, states));
     let points = stats
@@ -51,6 +51,8 @@ pub fn page(name: &str, stats: &SearchStats) -> String {
         }
         text.push_str("</table>\n");
     };
+    let tried = stats.faults.iter().map(|(kind, runs)| (kind.clone(), format!("in {}", counted(*runs, "run"))));
+    table("Faults", tried.chain([("not tried".to_owned(), untried.to_owned())]).collect());
     table("Checks", stats.checks.iter().map(|check| (check.name.clone(), check.outcome())).collect());
     for (kind, title) in [
         ("call", "Messages and remote calls"),
@@ -80,6 +82,15 @@ mod tests {
     #[test]
     fn the_curve_continues_to_the_last_run() {
         let stats = SearchStats { runs: 900, growth: vec![(1, 3), (7, 5)], ..SearchStats::default() };
-        assert!(page("app", &stats).contains(">800</text>"));
+        assert!(page("app", &stats, "").contains(">800</text>"));
+    }
+
+    #[test]
+    fn the_page_lists_the_faults_that_were_tried_and_left_out() {
+        let stats = SearchStats { runs: 9, faults: [("crash".to_owned(), 4)].into(), ..SearchStats::default() };
+        let page = page("app", &stats, "skew (--kinds)");
+        for row in ["<td>crash</td><td>in 4 runs</td>", "<td>not tried</td><td>skew (--kinds)</td>"] {
+            assert!(page.contains(row), "{page}");
+        }
     }
 }

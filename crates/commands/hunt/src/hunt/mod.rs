@@ -148,7 +148,8 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let mut stats = SearchStats::new(&plan);
     let failing = search.run(&mut pool, &mut stats, &control);
     stats.conclude(&plan.first.checks, plan.verdict_gap());
-    results.write(coverage_page::FILE, coverage_page::page(&spec.name, &stats).as_bytes())?;
+    let untried = untried::Untried::of(&stats, &spec).text();
+    results.write(coverage_page::FILE, coverage_page::page(&spec.name, &stats, &untried).as_bytes())?;
     if let Some(corpus) = &corpus {
         stats.productive.iter().try_for_each(|case| corpus.keep(case))?;
     }

@@ -6,7 +6,7 @@ use splay_history::{History, Level, Model, Operation, OperationKind, Outcome, Vi
 pub(super) const MAX_OPERATIONS: usize = 12;
 
 /// The same for the operations of a named anomaly, which its reasons refer to.
-const MAX_LABELLED: usize = 50;
+pub(super) const MAX_LABELLED: usize = 50;
 
 /// Greatest length of a value in a message.
 const SHOWN_CHARACTERS: usize = 100;
@@ -39,9 +39,9 @@ pub fn describe_violation(
             }
         }
     };
-    if why.contradiction.len() <= MAX_OPERATIONS || why.anomaly.is_some() {
+    if lists_contradiction(why) {
         let (listed, others) = why.contradiction.split_at(why.contradiction.len().min(MAX_LABELLED));
-        list("\n  no order explains these:", listed, is_transactional || why.anomaly.is_some());
+        list("\n  no order explains these:", listed, has_labels(model, why));
         if !others.is_empty() {
             explanation.push_str(&format!("\n    and {} more", others.len()));
         }
@@ -56,6 +56,16 @@ pub fn describe_violation(
     list("\n  the last that can be explained:", last, false);
     list("\n  none of these fits:", &why.unexplained[..why.unexplained.len().min(MAX_OPERATIONS)], false);
     explanation
+}
+
+/// Whether the message lists the contradicting operations. If they are too many, it says where the search got stuck.
+pub(super) fn lists_contradiction(why: &Violation) -> bool {
+    why.contradiction.len() <= MAX_OPERATIONS || why.anomaly.is_some()
+}
+
+/// Whether that list calls its operations `T1`, `T2` and so on.
+pub(super) fn has_labels(model: Model, why: &Violation) -> bool {
+    matches!(model, Model::Append | Model::Registers) || why.anomaly.is_some()
 }
 
 /// Formats an operation: `put(x, 1) -> ok`.

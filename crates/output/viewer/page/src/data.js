@@ -74,6 +74,24 @@
 
 /** @typedef {{at: number, node: number | null, text: string}} Note A line of output, an error or a violation. */
 
+/** @typedef {{at: number, order: number}} Moment `order` ranks the events of a history, even at one time. */
+
+/**
+ * @typedef {object} OperationData
+ * @property {number} node
+ * @property {string} text Its call and its result.
+ * @property {Moment} called
+ * @property {Moment | null} answered null: it may have taken effect at any time after its call.
+ * @property {boolean} isConflicting
+ */
+
+/**
+ * @typedef {object} HistoryData
+ * @property {string} name
+ * @property {number} total Number of all its operations.
+ * @property {OperationData[]} operations The conflicting ones and their neighbours, in the order of their calls.
+ */
+
 /**
  * @typedef {object} ExplanationLine
  * @property {number} at
@@ -125,6 +143,7 @@
  * @property {Note[]} lines
  * @property {Note[]} errors
  * @property {Note[]} violations
+ * @property {HistoryData[]} histories The violated ones.
  * @property {Explanation | null} explanation
  * @property {string | null} omissions Says which details the page leaves out.
  */

@@ -13,6 +13,7 @@ import { MAX_DRAWN_NODES, MAX_NAMED_NODES } from "#run";
 import { Scene } from "#scene";
 import { keepServerAlive } from "#server";
 import { Strip } from "#strip";
+import { timelines } from "#timeline";
 
 /**
  * The views of the run over time. The more nodes it has, the more they show counts instead of messages.
@@ -46,7 +47,7 @@ function main() {
   const parts = {
     stage: app.runs.map((run) => new Scene(app, run)),
     history: historyViews(app),
-    panel: [new Panel(app), new Questions(app)],
+    panel: [...timelines(app), new Panel(app), new Questions(app)],
   };
   showHeader(app);
   fill(byId("legend"), legend(app));
