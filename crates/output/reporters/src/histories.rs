@@ -4,7 +4,7 @@ mod describe;
 mod timeline;
 
 pub use describe::{call_and_result, describe_violation};
-pub use timeline::{Moment, TimedOperation, Timeline};
+pub use timeline::{DrawnOperation, Moment, Timeline};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

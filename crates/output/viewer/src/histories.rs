@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 use splay_reporters::check_results::Violation;
-use splay_reporters::histories::{Moment, TimedOperation};
+use splay_reporters::histories::{Moment, DrawnOperation};
 
 /// A program can have a history for each node. The event summary lists the violations of the others.
 const MAX_HISTORIES: usize = 3;
@@ -10,7 +10,7 @@ const MAX_HISTORIES: usize = 3;
 /// See `HistoryData` in `data.js`.
 pub fn timelines(violations: &[Violation]) -> Vec<Json> {
     let moment = |Moment { at, order }: Moment| json!({ "at": at.as_micros() as u64, "order": order });
-    let operation = |operation: &TimedOperation| {
+    let operation = |operation: &DrawnOperation| {
         json!({
             "node": operation.instance,
             "text": operation.text,

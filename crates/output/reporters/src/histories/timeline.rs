@@ -14,13 +14,13 @@ const MAX_NEIGHBOURS: usize = 6;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Timeline {
     /// In the order of their calls.
-    pub operations: Vec<TimedOperation>,
+    pub operations: Vec<DrawnOperation>,
     /// The number of operations in the whole history.
     pub total: usize,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub struct TimedOperation {
+pub struct DrawnOperation {
     pub instance: InstanceNumber,
     /// Such as `put(x, 1) -> ok`, after the label by which the violation's message refers to it, if any.
     pub text: String,
@@ -46,7 +46,7 @@ impl Timeline {
             if is_listed { (&why.contradiction, MAX_LABELLED) } else { (&why.unexplained, MAX_OPERATIONS) };
         let conflicting = &conflicting[..conflicting.len().min(most)];
         let moment = |order: u64| Moment { at: times[order as usize - 1], order };
-        let timed = |operation: &Operation, label: &str, is_conflicting| TimedOperation {
+        let timed = |operation: &Operation, label: &str, is_conflicting| DrawnOperation {
             instance: operation.client,
             text: format!("{label}{}", call_and_result(operation)),
             called: moment(operation.called),
