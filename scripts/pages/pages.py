@@ -254,28 +254,30 @@ end)
 """
 
 
-def expect_outcome(page: Page, submission: list[str], outcome: str, counts: str) -> tuple[str, str]:
-    """Runs a job, of which the commands and its page must say the same. Returns its ID and the output of `splay submit`."""
+def expect_outcome(page: Page, submission: list[str], outcome: str, counts: str) -> str:
+    """Runs a job, whose outcome must be the same in the commands and on its page. Returns the output of `splay submit`."""
     done = subprocess.run(["splay", "submit", "--wait", *submission], check=False, capture_output=True, text=True)
     found = re.search(rf"job (\w+) {outcome}: {counts}", done.stderr)
     assert found, done.stderr
     job = found[1]
     listed = subprocess.check_output(["splay", "jobs", "--last", "1"], text=True)
-    assert f"  {outcome}  " in listed, listed
+    # Scripts find the state and the counts by their columns.
+    columns = listed.splitlines()[1].split()
+    assert columns[3] == "ended" and all(column.isdigit() for column in columns[4:8]) and f"  {outcome} " in listed, listed
     about = subprocess.check_output(["splay", "job", job], text=True)
-    assert re.search(rf"^state +{outcome} \(", about, re.MULTILINE) and f" {counts}\n" in about and "killed" not in about, about
+    assert re.search(rf"^state +{outcome} \(", about, re.MULTILINE) and "killed" not in about, about
     page.goto(f"{ADDRESS}/#/jobs/{job}")
     expect(page.locator(".state")).to_have_text(outcome)
     expect(page.locator(".counts")).to_have_text(counts)
-    return job, done.stdout + done.stderr
+    return done.stdout
 
 
 def look_at_job_with_time_limit(page: Page, program: Path) -> None:
     program.write_text(MEASURING)
     options = ["-n", "3", "--for", "4s", "--faults", "at 1s partition {1} for 1s"]
-    job, printed = expect_outcome(page, [str(program), *options], "ended", "3 instances, none failed")
+    printed = expect_outcome(page, [str(program), *options], "ended", "3 instances, none failed")
     expect(page.locator(".state.ended")).to_have_count(1)
-    assert "measured position" not in printed and f"samples: see `splay logs {job}`" in printed, printed
+    assert "measured position" in printed, printed
     live = page.locator("figure.chart", has_text="live instances")
     expect(live.locator(".y-axis span")).to_have_text(["0", "1", "2", "3"])
     chart = page.locator("figure.chart", has_text="position, mean")

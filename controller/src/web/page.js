@@ -47,7 +47,8 @@ export function outcome(job) {
 }
 
 /**
- * What became of a job's instances: `20 instances, 18 finished, 2 failed`. So does `instances_text` in the `splay` command.
+ * What became of a job's instances: `20 instances, 18 finished, 2 failed`.
+ * `instances_text` in the `splay` command uses the same words.
  * @param {JobSummary} job
  */
 export function instanceCounts(job) {

@@ -133,6 +133,11 @@ fn a_submission_shows_how_far_it_is_and_is_left_or_killed_by_ctrl_c() {
     watching.shows("splay kill ");
     watching.ends(130);
 
+    workspace.write("samples.lua", "require 'splay.measure'('hops', 3)");
+    let mut measuring = terminal(&workspace, &["submit", "samples.lua", "-n", "2", "--wait"]);
+    measuring.shows("the job measured 2 samples: see `splay logs ");
+    measuring.ends(0);
+
     // Without --wait the command returns when the job runs.
     let mut starting = terminal(&workspace, &["submit", "app.lua", "-n", "2"]);
     starting.shows("submitted (seed ");

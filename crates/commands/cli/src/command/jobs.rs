@@ -20,7 +20,7 @@ use splay_report::checks::{Checks, word_of};
 use splay_reporters::instance_set::InstanceSet;
 
 use crate::testbed::client::path_segment;
-use crate::testbed::outcome::{instances_text, move_text, outcome_text, reached_state_text, state_text};
+use crate::testbed::outcome::{move_text, outcome_text, reached_state_text, state_text};
 use crate::testbed::table::Table;
 use crate::testbed::times::{ago, local_time, now, span};
 use crate::testbed::{ControllerArgs, STATUSES, fetch_job};
@@ -89,8 +89,8 @@ pub fn list(args: JobsArgs) -> Result<ExitCode, Failure> {
             "OWNER",
             "STATE",
             ">INSTANCES",
-            ">RUNNING",
-            ">FINISHED",
+            ">RUN",
+            ">DONE",
             ">FAILED",
             "CHECKS",
             "SUBMITTED",
@@ -98,11 +98,14 @@ pub fn list(args: JobsArgs) -> Result<ExitCode, Failure> {
             "WHY",
         ]);
         for job in jobs {
+            // Scripts count the columns, so an outcome that says more than the state goes in the last one.
+            let (state, outcome) = (reached_state_text(job.state, &job.why), outcome_text(job));
+            let why = if outcome == state { job.why.clone() } else { format!("{outcome} ({})", job.why) };
             table.row([
                 job.id.clone(),
                 job.name.clone(),
                 job.owner.clone(),
-                outcome_text(job),
+                state,
                 job.instances.to_string(),
                 job.running.to_string(),
                 job.finished.to_string(),
@@ -110,7 +113,7 @@ pub fn list(args: JobsArgs) -> Result<ExitCode, Failure> {
                 job.verdict.name().to_owned(),
                 ago(job.submitted_at, now()),
                 duration_of(job),
-                job.why.clone(),
+                why,
             ]);
         }
         table.to_string()
@@ -281,7 +284,13 @@ fn about(job: &Job, only: Option<&InstanceSet>, all: bool) -> String {
     field("owner", summary.owner.clone());
     field("state", format!("{}{why}", outcome_text(summary)));
     field("checks", verdict_text(job));
-    field("instances", instances_text(summary));
+    field(
+        "instances",
+        format!(
+            "{}: {} running, {} finished, {} failed",
+            summary.instances, summary.running, summary.finished, summary.failed
+        ),
+    );
     let kept = |seats: u32| format!("no other job on its machines, which have {seats} seats");
     field("exclusive", summary.kept_seats.filter(|seats| *seats > 0).map_or_else(String::new, kept));
     field(

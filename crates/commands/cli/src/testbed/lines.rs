@@ -56,14 +56,17 @@ impl LineFormat {
     }
 }
 
-/// The line as `splay run` would print it; `None`: it's a sample. If a program prints what looks like a sample, splayd puts a
-/// space before it.
-pub fn as_in_a_run(line: LogLine) -> Option<LogLine> {
-    match line.kind.as_str() {
-        "out" if SampleLine::resembles(line.text.as_bytes()) => None,
-        "err" if line.text.starts_with("[splay.events] E: ") => Some(LogLine { text: thread_error(&line.text), ..line }),
-        _ => Some(line),
+/// If a program prints what looks like a sample, splayd puts a space before it.
+pub fn is_sample(line: &LogLine) -> bool {
+    line.kind == "out" && SampleLine::resembles(line.text.as_bytes())
+}
+
+/// Words a thread's error as `splay run` does.
+pub fn with_plain_error(line: LogLine) -> LogLine {
+    if line.kind == "err" && line.text.starts_with("[splay.events] E: ") {
+        return LogLine { text: thread_error(&line.text), ..line };
     }
+    line
 }
 
 #[cfg(test)]

@@ -49,8 +49,8 @@ pub fn outcome_text(job: &JobSummary) -> String {
     reached_state_text(job.state, &job.why)
 }
 
-/// What became of a job's instances: `20 instances, 18 finished, 2 failed`. So does `instanceCounts` in `web/page.js`.
-pub fn instances_text(job: &JobSummary) -> String {
+/// What became of a job's instances: `20 instances, 18 finished, 2 failed`. `instanceCounts` in `web/page.js` uses the same words.
+fn instances_text(job: &JobSummary) -> String {
     let mut text = splay_reporters::summary::instances(job.instances);
     for (count, what) in [(job.running, "running"), (job.finished, "finished"), (job.failed, "failed")] {
         if count > 0 {

@@ -1,5 +1,6 @@
 //! Follows a submitted job: prints the progress of its deployment, its log lines if requested, and its end.
 
+use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,7 +20,7 @@ use splay_reporters::conditions::{departure_of_note, mixed_releases};
 use super::client::{Client, path_segment, retry};
 use super::delivery::Delivery;
 use super::follow::{self, JobUpdate};
-use super::lines::{LineFormat, as_in_a_run};
+use super::lines::{LineFormat, is_sample, with_plain_error};
 use super::missing_results::STATUS_MISSING_RESULTS;
 use super::outcome::{exit_status, goes_on_text, move_text, state_text, summary_text};
 use super::{checks, coloured, fetch_job, fetch_results, print};
@@ -58,8 +59,7 @@ struct JobWatch {
     delivery: Delivery,
     /// The controller's notes that spoil the results.
     flaws: Vec<String>,
-    /// The number of samples in the log, which aren't printed.
-    samples: u64,
+    hidden_samples: u64,
 }
 
 /// Follows the job and returns the exit status of the command.
@@ -97,7 +97,7 @@ pub fn watch(client: Client, id: &str, instances: u32, options: WatchOptions) ->
         killed: false,
         delivery: Delivery::default(),
         flaws: Vec::new(),
-        samples: 0,
+        hidden_samples: 0,
     };
     watch.run(&received, lines)
 }
@@ -204,16 +204,17 @@ impl JobWatch {
         if self.options.json {
             return print(&format!("{}\n", serde_json::json!({ "line": line })));
         }
-        let Some(line) = as_in_a_run(line) else {
-            self.samples += 1;
+        // Samples would bury the program's output in a terminal, but a script may be reading them from a pipe.
+        if is_sample(&line) && io::stdout().is_terminal() {
+            self.hidden_samples += 1;
             return Ok(());
-        };
+        }
         if self.format.started_at.is_none()
             && let Ok(job) = fetch_job(&self.client, &self.id)
         {
             self.format.started_at = job.summary.started_at;
         }
-        let text = self.format.line(&line);
+        let text = self.format.line(&with_plain_error(line));
         self.bar.suspend(|| print(&text))
     }
 
@@ -263,8 +264,8 @@ impl JobWatch {
             let end = serde_json::json!({ "job": job.summary, "checks": checks, "hosts": conditions.hosts(), "outages": conditions.outages(), "missing_results": missing.count(), "interrupted_splayds": missing.interrupted_splayds });
             print(&format!("{end}\n"))?;
         } else {
-            if self.samples > 0 {
-                let samples = counted(self.samples, "sample");
+            if self.hidden_samples > 0 {
+                let samples = counted(self.hidden_samples, "sample");
                 self.print_note(&format!("the job measured {samples}: see `splay logs {}`", self.id));
             }
             for line in checks.iter().flat_map(Checks::lines) {
