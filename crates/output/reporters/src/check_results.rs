@@ -54,7 +54,15 @@ impl Violation {
     /// A violation that only the complete run shows.
     fn at_end(at: Duration, name: &str, message: String) -> Violation {
         let name = name.to_owned();
-        Violation { at, instance: None, name, message, concerned: Vec::new(), operations: Vec::new(), timeline: None }
+        Violation {
+            at,
+            instance: None,
+            name,
+            message,
+            concerned: Vec::new(),
+            operations: Vec::new(),
+            timeline: None,
+        }
     }
 }
 
@@ -103,7 +111,15 @@ impl CheckResults {
             CheckReport::Violated { name, message, kind, .. } => {
                 let concerned = if kind.is_about_all_nodes() { Vec::new() } else { vec![instance] };
                 let (instance, operations, timeline) = (Some(instance), Vec::new(), None);
-                self.violations.push(Violation { at, instance, name, message, concerned, operations, timeline });
+                self.violations.push(Violation {
+                    at,
+                    instance,
+                    name,
+                    message,
+                    concerned,
+                    operations,
+                    timeline,
+                });
             }
             CheckReport::Stage { name, kind, stage } => self.advance(name, kind, stage),
             CheckReport::Excused { name, .. } => drop(self.excused.insert(name)),

@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 use splay_reporters::check_results::Violation;
-use splay_reporters::histories::{Moment, DrawnOperation};
+use splay_reporters::histories::{DrawnOperation, Moment};
 
 /// A program can have a history for each node. The event summary lists the violations of the others.
 const MAX_HISTORIES: usize = 3;

@@ -20,7 +20,8 @@ impl Report<'_> {
             return String::new();
         }
         let all = counted(self.records.len(), "run");
-        let mut html = format!("<section class=\"failed-runs\">\n<h2>{} of {all} failed</h2>\n", failed.len());
+        let mut html =
+            format!("<section class=\"failed-runs\">\n<h2>{} of {all} failed</h2>\n", failed.len());
         html += if failed.len() == self.records.len() {
             "<p>There are no results to plot.</p>\n"
         } else {
@@ -28,8 +29,9 @@ impl Report<'_> {
         };
         let mut sorted = failed.clone();
         sorted.sort_by_key(|record| (record.status, &record.reason));
-        let mut groups: Vec<&[&RunRecord]> =
-            sorted.chunk_by(|one, other| (one.status, &one.reason) == (other.status, &other.reason)).collect();
+        let mut groups: Vec<&[&RunRecord]> = sorted
+            .chunk_by(|one, other| (one.status, &one.reason) == (other.status, &other.reason))
+            .collect();
         groups.sort_by_key(|group| std::cmp::Reverse(group.len()));
         for group in groups.iter().take(MAX_REASONS) {
             let first = group[0];
@@ -38,7 +40,8 @@ impl Report<'_> {
                 1 => format!("The run with {}", self.settings_of(first)),
                 count => format!("{count} runs, such as the one with {}", self.settings_of(first)),
             };
-            let [runs, reason, command] = [runs, reason, shell_line(&first.command)].map(|text| escape(&text));
+            let [runs, reason, command] =
+                [runs, reason, shell_line(&first.command)].map(|text| escape(&text));
             // Writing into memory does not fail.
             let _ = writeln!(html, "<p>{runs}: <b>{reason}</b></p>\n<pre>{command}</pre>");
         }
@@ -58,7 +61,8 @@ impl Report<'_> {
 
 /// A folded list of the commands that repeat these runs, with the reason for each failure.
 pub(super) fn commands_html(title: &str, records: &[&RunRecord]) -> String {
-    let mut html = format!("<details><summary>{title}: {}</summary><pre>\n", counted(records.len(), "command"));
+    let mut html =
+        format!("<details><summary>{title}: {}</summary><pre>\n", counted(records.len(), "command"));
     for record in records {
         let reason = record.reason.as_ref().map(|reason| format!("   # {reason}")).unwrap_or_default();
         let _ = writeln!(html, "{}{}", escape(&shell_line(&record.command)), escape(&reason));

@@ -51,7 +51,8 @@ pub fn page(name: &str, stats: &SearchStats, untried: &str) -> String {
         }
         text.push_str("</table>\n");
     };
-    let tried = stats.faults.iter().map(|(kind, runs)| (kind.clone(), format!("in {}", counted(*runs, "run"))));
+    let tried =
+        stats.faults.iter().map(|(kind, runs)| (kind.clone(), format!("in {}", counted(*runs, "run"))));
     table("Faults", tried.chain([("not tried".to_owned(), untried.to_owned())]).collect());
     table("Checks", stats.checks.iter().map(|check| (check.name.clone(), check.outcome())).collect());
     for (kind, title) in [
@@ -87,7 +88,8 @@ mod tests {
 
     #[test]
     fn the_page_lists_the_faults_that_were_tried_and_left_out() {
-        let stats = SearchStats { runs: 9, faults: [("crash".to_owned(), 4)].into(), ..SearchStats::default() };
+        let stats =
+            SearchStats { runs: 9, faults: [("crash".to_owned(), 4)].into(), ..SearchStats::default() };
         let page = page("app", &stats, "skew (--kinds)");
         for row in ["<td>crash</td><td>in 4 runs</td>", "<td>not tried</td><td>skew (--kinds)</td>"] {
             assert!(page.contains(row), "{page}");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use splay_history::{History, Operation, Violation};
+use splay_history::{History, Operation, Outcome, Violation};
 use splay_report::InstanceNumber;
 
 use super::describe::{MAX_LABELLED, MAX_OPERATIONS, call_and_result, has_labels, lists_contradiction};
@@ -15,7 +15,7 @@ const MAX_NEIGHBOURS: usize = 6;
 pub struct Timeline {
     /// In the order of their calls.
     pub operations: Vec<DrawnOperation>,
-    /// The number of operations in the whole history.
+    /// The number of operations in the whole history. Those that failed only count if they conflict.
     pub total: usize,
 }
 
@@ -50,7 +50,7 @@ impl Timeline {
             instance: operation.client,
             text: format!("{label}{}", call_and_result(operation)),
             called: moment(operation.called),
-            answered: operation.answered.map(moment),
+            answered: operation.ended.filter(|_| operation.outcome != Outcome::Unknown).map(moment),
             is_conflicting,
         };
         let is_labelled = is_listed && has_labels(history.model(), why);
@@ -63,7 +63,8 @@ impl Timeline {
             operations.push(timed(operation, "", false));
         }
         operations.sort_by_key(|operation| operation.called.order);
-        Timeline { operations, total: history.operations().count() }
+        let failed = conflicting.iter().filter(|operation| operation.outcome == Outcome::Failed).count();
+        Timeline { operations, total: history.operations().count() + failed }
     }
 }
 
@@ -93,7 +94,8 @@ mod tests {
     fn a_stale_read_is_marked_among_the_nearest_operations_on_its_key() {
         let mut history = History::new(Model::Map);
         let mut add = |name: &str, arguments: &[u32], results: &[u32]| {
-            let values = |numbers: &[u32]| numbers.iter().map(|n| format!("i{n}e").as_bytes().into()).collect();
+            let values =
+                |numbers: &[u32]| numbers.iter().map(|n| format!("i{n}e").as_bytes().into()).collect();
             history.add(1, 1, Phase::Invoke { name: name.into(), arguments: values(arguments) }).unwrap();
             history.add(1, 1, Phase::Ok(values(results))).unwrap();
         };
@@ -102,7 +104,8 @@ mod tests {
             add("put", &[8, value], &[]);
         }
         add("get", &[7], &[19]);
-        let Verdict::Violated(why) = check_at(&history, Level::Linearizable, Budget { steps: 100_000 }) else {
+        let Verdict::Violated(why) = check_at(&history, Level::Linearizable, Budget { steps: 100_000 })
+        else {
             panic!("the read is stale");
         };
         let times: Vec<Duration> = (1..=82).map(Duration::from_secs).collect();
@@ -114,5 +117,22 @@ mod tests {
         let texts: Vec<&str> = others.iter().map(|one| one.text.as_str()).collect();
         assert_eq!(texts, Vec::from_iter((13..=18).map(|value| format!("put(7, {value}) -> ok"))));
         assert_eq!(total, 41);
+    }
+
+    #[test]
+    fn a_transaction_that_failed_has_an_end() {
+        let mut history = History::new(Model::Append);
+        let steps = |text: &str| vec![text.as_bytes().into()];
+        let invoke = |text: &str| Phase::Invoke { name: "txn".into(), arguments: steps(text) };
+        history.add(1, 1, invoke("l6:append1:xi1ee")).unwrap();
+        history.add(1, 1, Phase::Fail).unwrap();
+        history.add(2, 1, invoke("l4:read1:xe")).unwrap();
+        history.add(2, 1, Phase::Ok(steps("l4:read1:xli1eee"))).unwrap();
+        let Verdict::Violated(why) = check_at(&history, Level::Serializable, Budget { steps: 1000 }) else {
+            panic!("the second transaction read an aborted write");
+        };
+        let Timeline { operations, total } = Timeline::of(&history, &why, &[Duration::ZERO; 4]);
+        let ends = Vec::from_iter(operations.iter().map(|one| one.answered.map(|moment| moment.order)));
+        assert_eq!((ends, total), (vec![Some(2), Some(4)], 2));
     }
 }
