@@ -257,26 +257,34 @@ return function()
     return ok and result or error((result:gsub("to '%?'", "to '" .. name .. "'")), 3)
   end
 
+  -- Checks a function's first argument. Layers are called with a colon, so it's an easy slip here.
+  local function check_receivers(name, convert, receivers)
+    if rawequal(receivers, Links) then
+      error(("call `%s` with a dot, not a colon: `links.%s(...)`"):format(name, name), 3)
+    end
+    return check(name, pcall(convert, receivers))
+  end
+
   Links.send = function(node, kind, ...)
-    node = check("send", pcall(core.node, node))
+    node = check_receivers("send", core.node, node)
     enqueue(node, check("send", pcall(core.frame, nil, kind, ...)))
   end
 
   Links.broadcast = function(nodes, kind, ...)
-    local receivers = check("broadcast", pcall(core.values, nodes))
+    local receivers = check_receivers("broadcast", core.values, nodes)
     local frame = check("broadcast", pcall(core.frame, nil, kind, ...))
     for _, node in ipairs(receivers) do enqueue(node, frame) end
   end
 
   Links.offer = function(nodes, kind, ...)
-    local receivers = check("offer", pcall(core.values, nodes))
+    local receivers = check_receivers("offer", core.values, nodes)
     local frame, ticket = check("offer", pcall(core.frame, nil, kind, ...)), next_number()
     for _, node in ipairs(receivers) do enqueue(node, frame, ticket) end
     return ticket
   end
 
   Links.withdraw = function(node, ticket)
-    local link = outgoing[check("withdraw", pcall(core.node, node))]
+    local link = outgoing[check_receivers("withdraw", core.node, node)]
     if type(ticket) ~= "number" then
       error("bad argument #2 to 'withdraw' (ticket expected, got " .. type(ticket) .. ")", 2)
     end
@@ -290,7 +298,7 @@ return function()
   end
 
   Links.close = function(node)
-    local link = outgoing[check("close", pcall(core.node, node))]
+    local link = outgoing[check_receivers("close", core.node, node)]
     if link then
       link.closing = true
       events.fire(link)

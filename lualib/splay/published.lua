@@ -25,6 +25,12 @@ local function fill(socket)
   end
 end
 
+-- luacrypto, JSON4Lua and LuaSocket make globals of their names.
+local function make_global(name, module)
+  local G = base.globals()
+  if rawget(G, name) == nil then rawset(G, name, module) end
+end
+
 --- Completes a module: one of those that `splay.loading` and `splay.sandbox` name.
 ---
 --- `published("crypto", module)`
@@ -32,11 +38,10 @@ end
 ---@param module any
 return function(name, module)
   if name == "crypto" or name == "json" then
-    -- luacrypto and JSON4Lua make globals of their names.
-    local G = base.globals()
-    if rawget(G, name) == nil then rawset(G, name, module) end
+    make_global(name, module)
   elseif name == "socket" or name == "socket.core" then
     fill(module)
+    make_global("socket", module)
   elseif type(module) == "table" and getmetatable(module) == nil then
     setmetatable(module, with_log)
   end

@@ -245,7 +245,7 @@ fn options_of_churn_in_a_run() {
         (
             &["run", "app.lua", "--churn", "a.trace", "--only", "4"],
             2,
-            "--only names instance 4, but the run has only 3",
+            "--instance names instance 4, but the run has only 3",
         ),
     ] {
         let outcome = Outcome::of(workspace.splay(words)).ended(status);

@@ -15,6 +15,7 @@ fn modules_are_listed_with_what_they_are_for() {
         let line = out.lines().find(|line| line.trim_start().starts_with(module)).expect(module);
         assert!(line.split_whitespace().count() > 2, "{line}");
     }
+    assert!(out.starts_with("Core modules:\n  splay.base "), "{out}");
     for internal in ["rpc_common", "prelude", "misc_more"] {
         assert!(!out.contains(internal), "{internal} in {out}");
     }

@@ -48,7 +48,7 @@ fn every_help_has_examples() {
 /// The commands in a program's help.
 fn listed(program: &Path) -> Vec<String> {
     let mut command = Command::new(program);
-    command.arg("--help");
+    command.args(if program.ends_with("splay") { &["help", "--all"][..] } else { &["--help"] });
     let help = Outcome::of(command).ended(0).out;
     let name = program.file_name().expect("a program").to_string_lossy().into_owned();
     let list = help.split_once("Commands:\n").expect("a list of commands").1;

@@ -287,7 +287,7 @@ fn an_archive_proves_its_results() {
             .unwrap()
             .success()
     );
-    assert!(elsewhere.read("calls/README.md").contains("splay experiment verify . --runs 10"));
+    assert!(elsewhere.read("calls/README.md").contains("splay experiment verify . --count 10"));
     // Another recording in the table: the results are not those of the program.
     let table = elsewhere.read("calls/results/runs.csv");
     let row = table.lines().nth(1).unwrap().split(',').nth(5).unwrap().to_owned();

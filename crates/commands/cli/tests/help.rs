@@ -50,7 +50,7 @@ const LONG_RUNNING: &[&str] = &[
     "splay objstore serve",
     "splay replay chord.rec --page",
     "splay up\n",
-    "splay up --keep",
+    "splay up --data",
 ];
 
 /// Ports in examples. Free ones replace them.
@@ -101,7 +101,9 @@ start() {
 fn help(command: &str, option: &str) -> String {
     let mut words = command.split(' ');
     let mut process = Command::new(programs().with_file_name(words.next().expect("a program")));
-    process.args(words).arg(option).env("COLUMNS", "100");
+    // The main help is the same for both options.
+    let option = if (command, option) == ("splay", "--help") { "help --all" } else { option };
+    process.args(words).args(option.split(' ')).env("COLUMNS", "100");
     Outcome::of(process).ended(0).out
 }
 
@@ -121,10 +123,19 @@ fn names<'a>(lines: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
     entries.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help").collect()
 }
 
+/// The commands in a help, whose list may have several titles.
+fn listed_commands(help: &str) -> Vec<&str> {
+    let list = help.lines().skip_while(|line| *line != "Commands:");
+    names(
+        list.take_while(|line| !["Arguments:", "Options:"].contains(line))
+            .filter(|line| line.starts_with("  ")),
+    )
+}
+
 /// A command and all commands below it.
 fn with_subcommands(command: &str) -> Vec<String> {
     let text = help(command, "--help");
-    let below = names(section(&text, "Commands")).into_iter();
+    let below = listed_commands(&text).into_iter();
     let below = below.flat_map(|name| with_subcommands(&format!("{command} {name}")));
     std::iter::once(command.to_owned()).chain(below).collect()
 }
@@ -152,29 +163,37 @@ fn short_help_fits_two_screens() {
 }
 
 #[test]
-#[ignore = "full tier: slow"]
-fn short_help_names_every_command() {
-    let (short, long) = (help("splay", "-h"), help("splay", "--help"));
-    let words: Vec<&str> =
-        section(&short, "Commands").iter().flat_map(|line| line.split([' ', ','])).collect();
-    for name in names(section(&long, "Commands")) {
-        assert!(words.contains(&name), "{name} in {short}");
+fn the_main_help_fits_a_screen_and_names_every_command() {
+    let workspace = Workspace::new();
+    let main = Outcome::of(workspace.splay(&["--help"])).ended(0).out;
+    for word in ["-h", "help"] {
+        assert_eq!(Outcome::of(workspace.splay(&[word])).ended(0).out, main);
+    }
+    assert!(main.lines().count() <= 24 && main.lines().all(|line| line.len() <= 80), "{main}");
+    let first = ["new", "run", "sim", "check", "hunt", "replay", "experiment", "test", "doc", "apps"];
+    assert_eq!(listed_commands(&main), first);
+
+    let all = Outcome::of(workspace.splay(&["help", "--all"])).ended(0).out;
+    let words: Vec<&str> = main.split([' ', ',', '\n']).collect();
+    assert!(listed_commands(&all).len() > 40, "{all}");
+    for name in listed_commands(&all) {
+        assert!(words.contains(&name), "{name} in {main}");
     }
 }
 
 #[test]
 #[ignore = "full tier: slow"]
 fn options_are_grouped_by_what_they_do() {
-    let simulated_network = "--topology --latency --jitter --loss --loss-burst --duplicate --bandwidth --queue --queueing --tcp --port --vary-addresses";
+    let simulated_network = "--topology --latency --jitter --loss --loss-burst --duplicate --bandwidth --queue --queueing --tcp --first-port --ports --vary-addresses";
     let scripts = "--churn --churn-seed --grace --faults";
     let complete_groups = [
-        ("run", "Network", "--first-port --latency --queue --queueing --topology --topology-places"),
+        ("run", "Network", "--first-port --ports --latency --queue --queueing --topology --topology-places"),
         ("run", "Faults", scripts),
         ("sim", "Network", simulated_network),
         ("sim", "Faults", scripts),
         ("hunt", "Network", simulated_network),
         ("hunt", "Faults", &format!("{scripts} --kinds --permanent --spare --at-most --twins")),
-        ("hunt", "Search", "--seeds --budget --corpus --failures --jobs"),
+        ("hunt", "Search", "--count --budget --corpus --failures --jobs"),
         ("explore", "Network", simulated_network),
         ("explore", "Search", "--depth --budget --failures --jobs"),
         (

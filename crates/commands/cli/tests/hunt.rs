@@ -300,7 +300,7 @@ fn a_count_given_as_the_folder_gets_a_warning() {
     let outcome =
         Outcome::of(workspace.splay(&["hunt", "app.lua", "-n", "2", "--runs", "20", "--seeds", "2"]));
     assert!(
-        outcome.err.contains("for 20 runs, use --seeds 20") && workspace.path().join("20").is_dir(),
+        outcome.err.contains("for 20 runs, use --count 20") && workspace.path().join("20").is_dir(),
         "{outcome:?}"
     );
 }

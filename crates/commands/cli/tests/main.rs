@@ -97,6 +97,7 @@ mod trace;
 mod traffic;
 mod upkeep;
 mod valgrind;
+mod vocabulary;
 mod watching;
 
 use splay_lualib as _;

@@ -326,7 +326,7 @@ fn errors_name_what_is_wrong() {
         (&["run", "app.lua", "--nn", "3"], 2, "splay: unexpected argument '--nn' found"),
         (&["run", "app.lua", "--for", "soon"], 2, "not a duration such as 60"),
         (&["run", "app.lua", "-n", "0"], 2, "splay: invalid value '0' for '--instances <N>'"),
-        (&["run", "app.lua", "-n", "3", "--only", "4"], 2, "splay: --only names instance 4"),
+        (&["run", "app.lua", "-n", "3", "--only", "4"], 2, "splay: --instance names instance 4"),
         (&["walk"], 2, "splay: there is no command `walk`"),
     ];
     for (words, status, text) in cases {

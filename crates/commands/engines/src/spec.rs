@@ -26,8 +26,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use splay_common::failure::Failure;
+use splay_common::program_files::read_program;
 use splay_common::shell::shell_line;
 use splay_common::shipped::{describe, without_folder};
+use splay_common::snapshot;
 use splay_model::environment::Environment;
 use splay_model::groups::Groups;
 use splay_model::seed::Seed;
@@ -39,6 +41,7 @@ use splay_runtime::program::Program;
 use splay_viewer::{PageHead, Words, WordsError};
 
 use crate::input::churn::read_script;
+use crate::input::header;
 use crate::input::scenario::ScenarioSource;
 use crate::input::topology::SiteSource;
 pub(crate) use command_line::Syntax;
@@ -144,6 +147,16 @@ impl<E: Engine> RunSpec<E> {
         (self.instances, self.groups) = (nodes + self.twins.len() as u32, groups);
         if self.common.churn.is_none() {
             self.common.size = nodes;
+        }
+    }
+
+    /// Without `--ports`, gives the instances the ports that the program's header asks a testbed for. A recorded run keeps its own.
+    pub fn take_ports_from_header(&mut self) {
+        // A pipe can be read only once, and a missing program is reported when it's loaded.
+        if self.common.ports.is_none() && self.files.is_none() && snapshot::locate(&self.common.app).is_file()
+        {
+            let source = read_program(&self.common.app).unwrap_or_default();
+            self.common.ports = header::ports(&source);
         }
     }
 
@@ -258,12 +271,12 @@ impl<E: Engine> RunSpec<E> {
     }
 }
 
-/// Rejects `--only` with numbers above the last instance.
+/// Rejects `--instance` with numbers above the last instance.
 pub fn check_only(only: Option<&InstanceSet>, instances: u32) -> Result<(), Failure> {
     match only.map(InstanceSet::last).filter(|&last| last > instances) {
-        Some(last) => {
-            Err(Failure::Usage(format!("--only names instance {last}, but the run has only {instances}")))
-        }
+        Some(last) => Err(Failure::Usage(format!(
+            "--instance names instance {last}, but the run has only {instances}; -n sets their number"
+        ))),
         None => Ok(()),
     }
 }
@@ -276,7 +289,8 @@ pub fn viewer_words(program: &Path) -> Result<Option<Words>, Failure> {
     })
 }
 
-/// The sandbox of an instance with the default limits of a testbed and a single port.
-pub fn sandbox(directory: PathBuf, port: u16) -> SandboxConfig {
-    SandboxConfig { ports: Some((port, port)), ..SandboxConfig::new(directory) }
+/// The sandbox of an instance with the default limits of a testbed, and `ports` consecutive ports.
+pub fn sandbox(directory: PathBuf, first_port: u16, ports: u16) -> SandboxConfig {
+    let last_port = first_port.saturating_add(ports - 1);
+    SandboxConfig { ports: Some((first_port, last_port)), ..SandboxConfig::new(directory) }
 }

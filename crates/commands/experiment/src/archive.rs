@@ -242,7 +242,7 @@ fn readme(name: &str, sources: &Sources, versions: &str, is_repeated: bool, tabl
         "
 Repeat ten of the simulations, and compare their recordings and metrics with these:
 
-    splay experiment verify . --runs 10
+    splay experiment verify . --count 10
 "
     } else {
         ""

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use splay_common::failure::Failure;
 use splay_machines::{Identity, NetworkArgs, Target};
+use splay_model::similarity::most_similar;
 
 use crate::engine::Engine;
 use crate::factor::{Factor, Role, Setting};
@@ -51,11 +52,12 @@ pub trait TemporaryTestbed {
 }
 
 /// Options that the experiment itself gives its runs.
-const DECIDED: [&str; 17] = [
+const DECIDED: [&str; 18] = [
     "seed",
     "seeds",
     "seeding",
     "independent",
+    "results",
     "runs",
     "churn_seed",
     "quiet",
@@ -69,6 +71,24 @@ const DECIDED: [&str; 17] = [
     "detach",
     "json",
     "kill_on_exit",
+];
+
+/// The keys of the file that aren't options of an engine.
+const OWN_KEYS: [&str; 14] = [
+    "app",
+    "arguments",
+    "deviations",
+    "engine",
+    "figures",
+    "plot",
+    "reach_within",
+    "reference",
+    "repetitions",
+    "seeds",
+    "table",
+    "title",
+    "together",
+    "warm_up",
 ];
 
 pub fn wrong(experiment: &Experiment, factor: &Factor, message: String) -> Failure {
@@ -184,6 +204,7 @@ pub fn check_keys(experiment: &Experiment, cli: &dyn CommandLine) -> Result<(), 
     for engine in engines(experiment) {
         check_engine(experiment, engine, &examples, cli)?;
     }
+    check_unknown_keys(experiment, &examples, cli)?;
     let parse = |example: &Example<'_>, left_out| {
         let start = ["splay", example.engine.command(), "app.lua"].map(str::to_owned);
         cli.parse(&[&start[..], &example.words(left_out)].concat())
@@ -197,6 +218,33 @@ pub fn check_keys(experiment: &Experiment, cli: &dyn CommandLine) -> Result<(), 
         }
     }
     Ok(())
+}
+
+/// Rejects a key that no engine has. It's either misspelt, or one of the program's parameters.
+fn check_unknown_keys(
+    experiment: &Experiment,
+    examples: &[Example<'_>],
+    cli: &dyn CommandLine,
+) -> Result<(), Failure> {
+    let known: Vec<String> = Engine::ALL.iter().flat_map(|engine| cli.options_of(engine.command())).collect();
+    let is_unknown = |example: &&Example<'_>| {
+        let (factor, level) = example.options[example.checked];
+        let option = factor.option(example.engine);
+        option_word(example.engine, factor, level).is_some() && !known.iter().any(|name| option[2..] == *name)
+    };
+    let Some(example) = examples.iter().find(is_unknown) else { return Ok(()) };
+    let factor = example.factor();
+    let options = cli.options_of(example.engine.command());
+    let mut keys: Vec<String> = options.iter().map(|option| option.replace('-', "_")).collect();
+    keys.retain(|key| !DECIDED.contains(&key.as_str()));
+    let similar = most_similar(&factor.name, keys.iter().map(String::as_str).chain(OWN_KEYS));
+    let similar = similar.or(["nodes", "n"].contains(&factor.name.as_str()).then_some("instances"));
+    let hint = similar.map_or(String::new(), |key| format!(" (did you mean `{key}`?)"));
+    let message = format!(
+        "unknown key `{}`{hint}; if it's a parameter of the program, put it under [arguments]",
+        factor.name
+    );
+    Err(wrong(experiment, factor, message))
 }
 
 /// Names all keys that only other engines have.

@@ -77,6 +77,7 @@ use std::str::FromStr;
 use clap::{Args, Subcommand, ValueHint};
 use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_common::shell::shell_line;
+use splay_engines::sim::args::note_single_seed;
 use splay_machines::detached::{DetachArgs, Detached};
 use splay_machines::{MachineArgs, NetworkArgs, Servers};
 use splay_model::quantity::counted;
@@ -105,7 +106,7 @@ Examples:
   splay experiment show sizes.toml --format latex  print the table for a paper
   splay experiment show sizes.toml --matplotlib    write scripts that draw the plots
   splay experiment pack sizes.toml                 write one archive for reviewers
-  splay experiment verify sizes.tar.gz --runs 2    repeat some of its runs and compare them
+  splay experiment verify sizes.tar.gz --count 2   repeat some of its runs and compare them
   splay apps copy epidemic && sed 's/fanout = 2/fanout = 3/' epidemic.lua > wider.lua
   splay experiment compare sizes.toml epidemic.lua wider.lua
                                                    compare two versions, seed by seed
@@ -149,7 +150,8 @@ struct FileArgs {
     #[arg(value_name = "FILE.toml", value_hint = ValueHint::FilePath)]
     file: PathBuf,
     /// Keep the results in this folder.
-    #[arg(long, value_name = "DIR", default_value = "runs", value_hint = ValueHint::DirPath)]
+    #[arg(long = "results", alias = "runs", value_name = "DIR", default_value = "runs")]
+    #[arg(value_hint = ValueHint::DirPath)]
     runs: PathBuf,
     /// Version of the seeding scheme; 1 reproduces the random numbers of releases up to 0.3.0 [default: same
     /// as the stored runs, or 2].
@@ -294,6 +296,7 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
     let machines = Choice::Executing { options: &args.options, is_part: args.part.is_some() };
     let mut loaded = Loaded::open(&args.file, &args.selection, machines, cli)?;
     loaded.check_levels()?;
+    note_single_seed(&loaded.experiment.seeds);
     loaded.lint_programs();
     loaded.check_arguments()?;
     loaded.choose_modes();

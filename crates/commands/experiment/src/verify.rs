@@ -46,8 +46,9 @@ pub struct VerifyArgs {
     #[arg(value_name = "ARCHIVE", value_hint = ValueHint::AnyPath)]
     archive: PathBuf,
     /// Repeat N randomly chosen runs.
-    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
-    runs: u32,
+    #[arg(long, alias = "runs", value_name = "N", default_value_t = 10)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    count: u32,
     /// Hide progress (a status line on a terminal, or one line a minute in a log).
     #[arg(long)]
     no_progress: bool,
@@ -80,7 +81,7 @@ pub fn verify(args: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<ExitCo
     let ids = find_runs(&mut loaded, &archived);
     let known = loaded.planned.iter().zip(&ids).filter_map(|(run, id)| Some((run, id.as_deref()?)));
     let chosen =
-        known.filter(|(run, _)| run.engine == Engine::Sim).sample(&mut rand::rng(), args.runs as usize);
+        known.filter(|(run, _)| run.engine == Engine::Sim).sample(&mut rand::rng(), args.count as usize);
     if ids.iter().all(Option::is_none) {
         let message = "results/runs.csv has none of the runs that the program and the experiment file describe: \
                        they were changed after the runs";

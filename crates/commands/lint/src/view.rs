@@ -66,9 +66,14 @@ impl<'a> View<'a> {
     }
 
     pub fn is_defined(&self, name: &str) -> bool {
-        // `require` makes these globals, as luacrypto and JSON4Lua do.
-        let is_required =
-            || matches!(name, "crypto" | "json") && self.program.libraries().any(|library| library == name);
+        // `require` makes these globals, as luacrypto, JSON4Lua and LuaSocket do.
+        let is_required = || {
+            matches!(name, "crypto" | "json" | "socket")
+                && self
+                    .program
+                    .libraries()
+                    .any(|library| library == name || (name, library) == ("socket", "socket.core"))
+        };
         self.runtime.globals.contains(name) || self.program.assigns(name) || is_required()
     }
 

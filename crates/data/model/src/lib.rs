@@ -39,5 +39,5 @@ pub mod view;
 pub use errno::Errno;
 pub use job::{Job, ListType};
 pub use limits::Limits;
-pub use list::{ListError, NodeList, NodeLists, loopback_nodes};
+pub use list::{ListError, NodeList, NodeLists, loopback_nodes, loopback_nodes_with_ports};
 pub use node::Node;

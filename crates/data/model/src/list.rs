@@ -37,7 +37,12 @@ pub enum ListError {
 
 /// Returns the nodes of a job on this machine: 127.0.0.1 with one port each, from `first_port` on.
 pub fn loopback_nodes(total: u32, first_port: u16) -> Result<Vec<Node>, ListError> {
-    let last = u64::from(first_port) + u64::from(total).saturating_sub(1);
+    loopback_nodes_with_ports(total, first_port, 1)
+}
+
+/// Like [`loopback_nodes`], but each node has `ports` consecutive ports, and is named after the first.
+pub fn loopback_nodes_with_ports(total: u32, first_port: u16, ports: u16) -> Result<Vec<Node>, ListError> {
+    let last = u64::from(first_port) + (u64::from(total) * u64::from(ports)).saturating_sub(1);
     if total == 0 {
         return Err(ListError::Empty);
     }
@@ -45,7 +50,7 @@ pub fn loopback_nodes(total: u32, first_port: u16) -> Result<Vec<Node>, ListErro
         return Err(ListError::Ports { total, first_port, last });
     }
     let node = |port| Node { ip: "127.0.0.1".to_owned(), port };
-    Ok((first_port..=last as u16).map(node).collect())
+    Ok((first_port..=last as u16).step_by(ports.into()).map(node).collect())
 }
 
 /// The nodes of a job by position.

@@ -52,7 +52,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 }
 
 fn not_a_duration(text: &str) -> String {
-    format!("`{text}` is not a duration such as 60, 500ms, 1m30s or 2h")
+    format!("`{text}` is not a duration such as 60s, 500ms, 1m30s or 2h")
 }
 
 /// Like [`duration`], but keeps fractions of a nanosecond.

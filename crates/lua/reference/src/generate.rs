@@ -6,7 +6,7 @@ mod markdown;
 mod stubs;
 
 pub use examples::examples;
-pub use markdown::pages;
+pub use markdown::{pages, sections};
 pub use stubs::stubs;
 
 use crate::annotations::{Entry, Example, Module};

@@ -39,7 +39,8 @@ pub struct AttachArgs {
     #[arg(short = 'e', value_name = "CODE", allow_hyphen_values = true)]
     code: Vec<String>,
     /// Look for runs in this folder.
-    #[arg(long, value_name = "DIR", default_value = "runs", value_hint = ValueHint::DirPath)]
+    #[arg(long = "results", alias = "runs", value_name = "DIR", default_value = "runs")]
+    #[arg(value_hint = ValueHint::DirPath)]
     runs: PathBuf,
 }
 

@@ -15,7 +15,7 @@ use serde_json::json;
 use splay_common::failure::Failure;
 use splay_reference::annotations::{Class, Entry, Example, Module, Text, Value};
 use splay_reference::catalogue::{GLOBALS, Named, catalogue, entries, full_name, is_called};
-use splay_reference::generate::{File, examples, pages, signature, stubs};
+use splay_reference::generate::{File, examples, pages, sections, signature, stubs};
 use strsim::osa_distance;
 
 const EXAMPLES: &str = "\
@@ -72,19 +72,26 @@ pub fn execute(args: DocArgs) -> Result<ExitCode, Failure> {
         let text = match &args.name {
             None if args.json => format!("{:#}\n", as_json(&catalogue)),
             None => listing(&catalogue),
-            Some(name) => match (format_matches(&catalogue, name), faults::describe(name)) {
-                (Some(text), Some(_)) => {
-                    format!("{text}\nFor `{name}` in a fault script, see `splay doc faults`.\n")
-                }
-                (Some(text), None) | (None, Some(text)) => text,
-                (None, None) => {
-                    format_matches(&layers::catalogue(), name).ok_or_else(|| unknown(&catalogue, name))?
-                }
-            },
+            Some(name) => describe(&catalogue, name).ok_or_else(|| unknown(&catalogue, name))?,
         };
         io::stdout().write_all(text.as_bytes()).map_err(Failure::Output)?;
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Whether `splay doc NAME` finds anything.
+pub fn has_entry(name: &str) -> bool {
+    describe(&catalogue(), name).is_some()
+}
+
+fn describe(catalogue: &[Named], name: &str) -> Option<String> {
+    match (format_matches(catalogue, name), faults::describe(name)) {
+        (Some(text), Some(_)) => {
+            Some(format!("{text}\nFor `{name}` in a fault script, see `splay doc faults`.\n"))
+        }
+        (Some(text), None) | (None, Some(text)) => Some(text),
+        (None, None) => format_matches(&layers::catalogue(), name),
+    }
 }
 
 /// Writes the stubs for editors. Creates the folder if it is missing.
@@ -139,9 +146,12 @@ fn as_json(catalogue: &[Named]) -> serde_json::Value {
 }
 
 fn listing(catalogue: &[Named]) -> String {
-    let rows = catalogue.iter().map(|(name, module)| ((*name).to_owned(), module.about.summary()));
-    let mut text = columns(rows.collect());
-    text.push_str("\nLook up a module or function by name, as in `splay doc events.wait`.\nFor fault and churn scripts, see `splay doc faults`.\n");
+    let mut text = String::new();
+    for (title, modules) in sections(catalogue) {
+        let rows = modules.iter().map(|(name, module)| ((*name).to_owned(), module.about.summary()));
+        writeln!(text, "{title}:\n{}", columns(rows.collect())).expect("to a string");
+    }
+    text.push_str("Look up a module or function by name, as in `splay doc events.wait`.\nFor fault and churn scripts, see `splay doc faults`.\n");
     text
 }
 

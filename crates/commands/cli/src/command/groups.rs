@@ -1,4 +1,6 @@
-//! The list of commands in `splay --help`, in groups by what a person wants to do.
+//! The lists of commands: one screen for `splay --help`, and every command with its summary for `splay help --all`.
+//!
+//! Clap would list all commands in one column, so these templates take the place of its list.
 
 use std::fmt::Write;
 
@@ -6,25 +8,42 @@ use clap::Subcommand;
 
 use super::{Command, STYLES, services};
 
-/// Each group's title and commands, in the order of the help. The first group is for newcomers.
+/// Each group's title and commands, in the order of the help. The first group is all that most users need.
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Start here", &["apps", "new", "run", "sim", "test", "doc"]),
-    ("Write and run", &["check", "lua", "repl", "attach", "plot"]),
-    ("Simulate and hunt", &["experiment", "hunt", "explore", "bench", "replay", "churn", "topology"]),
+    ("Commands", &["new", "run", "sim", "check", "hunt", "replay", "experiment", "test", "doc", "apps"]),
     (
-        "Use a testbed",
+        "More tools",
         &[
-            "follow", "up", "login", "logout", "submit", "resubmit", "jobs", "job", "logs", "results",
-            "kill", "delete", "nodes", "node", "usage",
+            "explore",
+            "bench",
+            "churn",
+            "topology",
+            "plot",
+            "lua",
+            "repl",
+            "attach",
+            "follow",
+            "completions",
+            "man",
         ],
     ),
-    ("Administer a testbed", &["users", "tokens", "join-tokens", "blacklist", "libs", "audit"]),
+    (
+        "Testbeds",
+        &[
+            "up", "login", "logout", "submit", "resubmit", "jobs", "job", "logs", "results", "kill",
+            "delete", "nodes", "node", "usage",
+        ],
+    ),
+    ("Administration", &["users", "tokens", "join-tokens", "blacklist", "libs", "audit"]),
     (SERVICES, &[]),
-    ("Set up the shell", &["completions", "man", "help"]),
 ];
 
 /// Title of the group of the services, which have their commands themselves.
-const SERVICES: &str = "Serve and measure";
+const SERVICES: &str = "Services";
+
+const FOOTER: &str = "\
+To get started, try `splay sim chord -n 100` or `splay new hello`.
+`splay help COMMAND` explains a command, and `splay help --all` lists them all.";
 
 /// The commands of a group.
 fn commands_of(title: &str, names: &[&'static str]) -> Vec<&'static str> {
@@ -35,29 +54,23 @@ fn commands_of(title: &str, names: &[&'static str]) -> Vec<&'static str> {
     }
 }
 
-/// The template of the help. Clap itself would list all commands in one column, so the lists below take its place.
-pub fn template() -> String {
-    let header = STYLES.get_header();
-    format!(
-        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{header}Commands:{header:#}\n\n\
-         {{before-help}}{header}Options:{header:#}\n{{options}}{{after-help}}"
-    )
-}
-
-/// The list for `--help`: every command with its summary.
-pub fn long_list() -> String {
-    let definition = definition();
-    let groups: Vec<String> =
-        GROUPS.iter().map(|(title, names)| with_summaries(&definition, title, names)).collect();
-    groups.join("\n\n")
-}
-
-/// The list for `-h`: summaries for the first group, and only names for the others.
-pub fn short_list() -> String {
+/// The main help: summaries for the first group, and only names for the others.
+pub fn short_template() -> String {
     let [(first_title, first_names), others @ ..] = GROUPS else { unreachable!("there are groups") };
     let first = with_summaries(&definition(), first_title, first_names);
     let others: Vec<String> = others.iter().map(|(title, names)| names_only(title, names)).collect();
-    format!("{first}\n\n{}", others.join("\n"))
+    format!("{{about}}\n{{usage-heading}} {{usage}}\n\n{first}\n\n{}\n\n{FOOTER}", others.join("\n"))
+}
+
+/// The help with every command's summary, the options and the examples.
+pub fn full_template() -> String {
+    let (definition, header) = (definition(), STYLES.get_header());
+    let groups: Vec<String> =
+        GROUPS.iter().map(|(title, names)| with_summaries(&definition, title, names)).collect();
+    format!(
+        "{{about}}\n{{usage-heading}} {{usage}}\n\n{}\n\n{header}Options:{header:#}\n{{options}}{{after-help}}",
+        groups.join("\n\n")
+    )
 }
 
 fn definition() -> clap::Command {
@@ -68,12 +81,10 @@ fn with_summaries(definition: &clap::Command, title: &str, names: &[&'static str
     let (header, literal) = (STYLES.get_header(), STYLES.get_literal());
     let width =
         definition.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or_default();
-    let mut text = format!("{header}{title}{header:#}");
+    let mut text = format!("{header}{title}:{header:#}");
     for name in commands_of(title, names) {
-        let about = match definition.find_subcommand(name) {
-            Some(command) => command.get_about().map(ToString::to_string).unwrap_or_default(),
-            None => "Print the help of a command".to_owned(),
-        };
+        let about = definition.find_subcommand(name).and_then(clap::Command::get_about);
+        let about = about.expect("every command has a summary");
         write!(text, "\n  {literal}{name:width$}{literal:#}  {about}").expect("to a string");
     }
     text
@@ -81,12 +92,14 @@ fn with_summaries(definition: &clap::Command, title: &str, names: &[&'static str
 
 fn names_only(title: &str, names: &[&'static str]) -> String {
     const NAMES_PER_LINE: usize = 8;
+    const TITLE_COLUMNS: usize = 16;
     let (header, literal) = (STYLES.get_header(), STYLES.get_literal());
-    let mut text = format!("{header}{title}{header:#}");
-    for line in commands_of(title, names).chunks(NAMES_PER_LINE) {
-        write!(text, "\n  {literal}{}{literal:#}", line.join(", ")).expect("to a string");
-    }
-    text
+    let lines: Vec<String> = commands_of(title, names)
+        .chunks(NAMES_PER_LINE)
+        .map(|line| format!("{literal}{}{literal:#}", line.join(", ")))
+        .collect();
+    let lines = lines.join(&format!(",\n{:TITLE_COLUMNS$}", ""));
+    format!("{header}{:TITLE_COLUMNS$}{header:#}{lines}", format!("{title}:"))
 }
 
 #[cfg(test)]
@@ -100,7 +113,6 @@ mod tests {
         let mut commands: Vec<&str> = shown.map(clap::Command::get_name).collect();
         let mut grouped: Vec<&str> =
             GROUPS.iter().flat_map(|(title, names)| commands_of(title, names)).collect();
-        commands.push("help");
         commands.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, commands);
@@ -108,7 +120,7 @@ mod tests {
 
     #[test]
     fn a_line_fits_into_a_terminal() {
-        let plain = clap::builder::StyledStr::from(long_list() + "\n" + &short_list()).to_string();
+        let plain = clap::builder::StyledStr::from(full_template() + "\n" + &short_template()).to_string();
         for line in plain.lines() {
             assert!(line.len() <= 80, "{line}");
         }

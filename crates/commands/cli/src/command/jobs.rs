@@ -129,7 +129,7 @@ fn duration_of(job: &JobSummary) -> String {
 #[derive(Debug, Args)]
 #[command(after_help = format!(
     "Examples:\n  splay job j3f0c9a1b2d4\n  splay job j3f0c9a1b2d4 --instances\n  \
-     splay job j3f0c9a1b2d4 --only 1,3-4\n  splay job j3f0c9a1b2d4 --code > app.lua\n  \
+     splay job j3f0c9a1b2d4 --instance 1,3-4\n  splay job j3f0c9a1b2d4 --code > app.lua\n  \
      splay job j3f0c9a1b2d4 --keys\n  \
      splay job j3f0c9a1b2d4 --counters\n  \
      splay job j3f0c9a1b2d4 --plot ring > ring.svg\n  \
@@ -143,7 +143,7 @@ pub struct JobArgs {
     #[arg(long)]
     instances: bool,
     /// List only these instances, such as 3,7 or 1-5,9.
-    #[arg(long, value_name = "LIST")]
+    #[arg(long = "instance", alias = "only", value_name = "LIST")]
     only: Option<InstanceSet>,
     /// Print the job's program.
     #[arg(long, conflicts_with_all = ["instances", "only", "json"])]

@@ -10,7 +10,7 @@ use clap::parser::ValueSource;
 use splay_common::failure::{Failure, print_status};
 use splay_common::shipped;
 use splay_lint::FindingKind;
-use splay_model::script::{NodeAmount, NodeSelector, Script};
+use splay_model::script::{NodeAmount, NodeSelector, Script, split_rules};
 use splay_reporters::warnings::warn;
 use splay_runtime::fork::compute_in_copy;
 use splay_runtime::vm::can_be_replaced;
@@ -103,7 +103,7 @@ impl Extent {
 }
 
 fn bare_count(rules: &str) -> Option<f64> {
-    let script = Script::parse_for_job(rules).ok()?;
+    let script = Script::parse_for_job(&split_rules(rules)).ok()?;
     script.faults.iter().flat_map(|rule| rule.fault.targets()).find_map(|selector| match selector {
         NodeSelector::Random(NodeAmount::Nodes(count), None) => Some(*count),
         _ => None,

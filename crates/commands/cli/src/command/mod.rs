@@ -29,6 +29,7 @@ mod results;
 mod run;
 mod search;
 mod services;
+mod spellings;
 mod submit;
 mod table_options;
 mod test;
@@ -39,6 +40,7 @@ mod usage;
 mod usage_errors;
 mod users;
 
+use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::{LazyLock, Mutex, PoisonError};
@@ -79,8 +81,7 @@ Examples:
 
 /// Write, run and deploy distributed applications in Lua.
 #[derive(Debug, Parser)]
-#[command(name = "splay", version = env!("SPLAY_VERSION"), styles = STYLES, after_help = EXAMPLES, help_template = groups::template())]
-#[command(before_help = groups::short_list(), before_long_help = groups::long_list())]
+#[command(name = "splay", version = env!("SPLAY_VERSION"), styles = STYLES, after_help = EXAMPLES, help_template = groups::short_template())]
 #[command(arg_required_else_help = true, subcommand_required = true)]
 pub struct Cli {
     #[command(subcommand)]
@@ -142,7 +143,14 @@ enum Command {
 
 /// Parses the command line. For help and version, prints them and exits.
 pub fn parse() -> Result<Cli, Failure> {
-    let parsed = Cli::command().try_get_matches().and_then(|matches| {
+    let mut words: Vec<OsString> = std::env::args_os().collect();
+    let mut definition = Cli::command();
+    if words.get(1..).is_some_and(|words| words == ["help", "--all"]) {
+        definition = definition.help_template(groups::full_template());
+        words.pop();
+    }
+    spellings::normalize(&mut words, &definition)?;
+    let parsed = definition.try_get_matches_from(&words).and_then(|matches| {
         Ok(Cli { extent: lint_first::Extent::of(&matches), ..Cli::from_arg_matches(&matches)? })
     });
     parsed.map_err(|error| match error.kind() {
@@ -150,8 +158,7 @@ pub fn parse() -> Result<Cli, Failure> {
         | ErrorKind::DisplayVersion
         | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => error.exit(),
         _ => {
-            let words: Vec<String> =
-                std::env::args_os().map(|word| word.to_string_lossy().into_owned()).collect();
+            let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
             Failure::Usage(usage_errors::one_line(&error, &Cli::command(), &words))
         }
     })

@@ -51,7 +51,8 @@ pub struct PlotArgs {
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Look for runs in this folder.
-    #[arg(long, value_name = "DIR", default_value = "runs", value_hint = ValueHint::DirPath)]
+    #[arg(long = "results", alias = "runs", value_name = "DIR", default_value = "runs")]
+    #[arg(value_hint = ValueHint::DirPath)]
     runs: PathBuf,
 }
 

@@ -19,7 +19,8 @@ pub struct LatencyArgs {
     #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
     value: Option<String>,
     /// Read only rows that have this value in this column.
-    #[arg(long, value_name = "COLUMN=CELL", value_parser = condition, help_heading = HEADING)]
+    #[arg(long = "rows", alias = "only", value_name = "COLUMN=CELL")]
+    #[arg(value_parser = condition, help_heading = HEADING)]
     only: Option<(String, String)>,
     /// Unit of the latencies: s, ms, us or ns [default: the header's unit, or ms].
     #[arg(long, value_name = "UNIT", value_parser = unit, help_heading = HEADING)]

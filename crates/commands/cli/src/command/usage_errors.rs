@@ -7,12 +7,12 @@ use splay_model::similarity::most_similar;
 /// suggested.
 const ALTERNATIVES: &[(&[&str], &[&str])] = &[
     (
-        &["nodes", "node", "instance", "peers", "processes", "count", "number", "num", "size", "n"],
+        &["nodes", "node", "peers", "processes", "count", "number", "num", "size", "n"],
         &["instances", "splayds"],
     ),
-    (&["port", "base-port", "ports"], &["first-port"]),
+    (&["port", "base-port"], &["first-port"]),
     (&["time", "duration", "timeout", "time-limit", "limit", "seconds"], &["for"]),
-    (&["output", "out", "results"], &["runs", "output"]),
+    (&["output", "out", "results"], &["results", "output"]),
     (&["threads", "cpus"], &["workers"]),
     (&["list", "list-length"], &["list-size"]),
     (&["bandwidth", "loss"], &["topology"]),

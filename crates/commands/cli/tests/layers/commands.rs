@@ -64,7 +64,7 @@ fn bench_stops_at_a_wrong_verdict_and_compares_a_right_module() {
     says(&workspace, "bench log flood.lua", 2, "flood-bench.lua is not a bench for `log`");
     workspace.write("flood.lua", FLOOD);
     let small =
-        [("--seeds 40", "--seeds 2"), ("1-3", "1"), ("instances = 50", "instances = 5"), ("0.4, 0.8", "0.4")];
+        [("--count 40", "--count 2"), ("1-3", "1"), ("instances = 50", "instances = 5"), ("0.4, 0.8", "0.4")];
     let plan =
         small.iter().fold(workspace.read("flood-bench.toml"), |plan, (from, to)| plan.replace(from, to));
     workspace.write("flood-bench.toml", &plan);

@@ -2,6 +2,7 @@
 
 pub mod churn;
 pub mod groups;
+pub mod header;
 pub mod inline_code;
 pub mod jit;
 pub mod network_options;

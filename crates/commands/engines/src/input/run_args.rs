@@ -31,8 +31,8 @@ impl SeedingArgs {
 #[derive(Debug, Clone, Args, Serialize, Deserialize)]
 pub struct ResultsArgs {
     /// Keep the results in this folder.
-    #[arg(long, value_name = "DIR", default_value = "runs", value_hint = ValueHint::DirPath)]
-    #[arg(help_heading = "Output")]
+    #[arg(long = "results", alias = "runs", value_name = "DIR", default_value = "runs")]
+    #[arg(value_hint = ValueHint::DirPath, help_heading = "Output")]
     pub runs: PathBuf,
     /// Hide the progress line, which appears only if standard error is a terminal.
     #[arg(long, help_heading = "Output", hide_short_help = true)]
@@ -43,7 +43,8 @@ pub struct ResultsArgs {
 #[derive(Debug, Clone, Default, Args, Serialize, Deserialize)]
 pub struct OutputArgs {
     /// Show only these instances' output, such as 3,7 or 1-5,9.
-    #[arg(long, value_name = "LIST", help_heading = "Output")]
+    #[arg(long = "instance", alias = "only", value_name = "LIST")]
+    #[arg(help_heading = "Output", hide_short_help = true)]
     // A child process prints nothing.
     #[serde(skip)]
     pub only: Option<InstanceSet>,

@@ -92,7 +92,7 @@ options! {
         #[arg(long, value_name = "FILE", value_parser = non_empty)]
         #[arg(allow_hyphen_values = true, help_heading = "Faults")]
         pub churn: Option<String>,
-        /// Inject the faults in this script.
+        /// Inject the faults in this script; repeatable.
         #[arg(long, value_name = "FILE", value_parser = non_empty)]
         #[arg(allow_hyphen_values = true, help_heading = "Faults", hide_short_help = true)]
         pub faults: Option<String>,
@@ -146,6 +146,10 @@ impl JobOptions {
             "topology" | "latency" => {
                 self.topology.clone_from(&later.topology);
                 self.latency.clone_from(&later.latency);
+            }
+            "slice" | "slice_milliseconds" => {
+                self.limits.slice = later.limits.slice;
+                self.limits.slice_milliseconds = later.limits.slice_milliseconds;
             }
             "private" | "public" => {
                 self.private = later.private;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use splay_common::failure::Failure;
 use splay_model::churn::ExpandOptions;
 use splay_model::groups::Group;
-use splay_model::script::{Script, is_script_text};
+use splay_model::script::{Script, is_script_text, split_rules};
 use splay_model::seed::Seed;
 use splay_model::topology::Generator;
 use splay_protocol::submission::{PlaceOrder, Submission};
@@ -53,7 +53,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
     let JobOptions { native, groups: declared, churn, faults, mut topology, latency, .. } = options;
     let faults = faults.map(PathBuf::from);
     let file = churn.as_ref().filter(|churn| !is_script_text(churn)).map(PathBuf::from);
-    submission.churn = file.as_deref().map(read).transpose()?.or(churn);
+    submission.churn = file.as_deref().map(read).transpose()?.or(churn.as_deref().map(split_rules));
     submission.topology = topology.take_if(|text| text.contains('\n'));
     if let Some(latency) = latency {
         topology = Some(Generator::of_latency(&latency).map_err(Failure::Usage)?);
@@ -124,6 +124,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         max_memory_bytes: Some(submission.limits.max_memory_bytes),
         plot: Vec::new(),
         sandbox: true,
+        ports: Some(submission.limits.ports).filter(|&ports| ports > 1),
         arguments: submission.arguments.clone(),
     };
     let real = RealOptions {

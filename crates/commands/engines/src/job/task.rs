@@ -46,7 +46,7 @@ impl JobTask {
         words.extend(check_time.map(|time| format!("--check-time={}", duration_text(time))));
         words.extend(controller.iter().map(|name| format!("--controller={name}")));
         if let Some(runs) = runs {
-            words.extend(["--wait".to_owned(), format!("--runs={}", runs.display())]);
+            words.extend(["--wait".to_owned(), format!("--results={}", runs.display())]);
         }
         if !arguments.is_empty() {
             words.push("--".to_owned());

@@ -88,7 +88,8 @@ pub fn flight(simulation: &mut Simulation, instance: Option<u32>) -> Vec<String>
         (owner.is_some() && packet.receiver == owner) || is(packet.from) || is(packet.to)
     };
     let line = |packet: &PacketView| {
-        let end = |at: Option<std::net::SocketAddr>| at.map_or("?".to_owned(), |at| at.to_string());
+        let end =
+            |at: Option<std::net::SocketAddr>| at.map_or("?".to_owned(), crate::sim::listing::node_name);
         let bytes = if packet.bytes.is_empty() { String::new() } else { payload(&packet.bytes) };
         let at = packet.at.map_or("on limited links".to_owned(), |at| seconds(Duration::from_nanos(at)));
         format!("{at:>16} {:<11} {} > {} {bytes}", packet.what, end(packet.from), end(packet.to))

@@ -5,6 +5,7 @@ mod cancellation;
 mod console;
 mod evaluate;
 mod extract;
+mod folder;
 mod inspect;
 mod notes;
 mod repeat;
@@ -31,6 +32,7 @@ use crate::sim::compare::{STATUS_DIFFERS, describe_difference};
 use crate::sim::recording::Trailer;
 use crate::sim::saved_failure::violation_beside;
 use crate::sim::{listing, recording};
+use folder::Found;
 pub use repeat::repeat_run;
 use rerun::{Setup, run_to, stopped_early};
 
@@ -81,8 +83,8 @@ Exit status:
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub struct ReplayArgs {
-    /// A recording made by `splay sim --record`.
-    #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
+    /// A recording made by `splay sim --record`, or the results folder of a simulation, hunt or exploration.
+    #[arg(value_name = "FILE", value_hint = ValueHint::AnyPath)]
     pub file: PathBuf,
     /// Stop at this virtual time and open a prompt.
     #[arg(long, value_name = "TIME", value_parser = duration, conflicts_with = "list")]
@@ -120,7 +122,16 @@ pub struct ReplayArgs {
     pub to: Option<Duration>,
 }
 
-pub fn execute(args: ReplayArgs) -> Result<ExitCode, Failure> {
+pub fn execute(mut args: ReplayArgs) -> Result<ExitCode, Failure> {
+    // A temporary folder must outlive the replay of its recording.
+    let mut _temporary = None;
+    if args.file.is_dir() {
+        match folder::find_recording(&args.file)? {
+            Found::Stored(file) => args.file = file,
+            Found::Remade(file, folder) => (args.file, _temporary) = (file, Some(folder)),
+            Found::Different => return Ok(ExitCode::from(STATUS_DIFFERS)),
+        }
+    }
     if let Some(folder) = &args.extract {
         return extract::write_files(&args.file, folder).map(|()| ExitCode::SUCCESS);
     }

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use splay_common::failure::Failure;
-use splay_model::loopback_nodes;
+use splay_model::loopback_nodes_with_ports;
 use splay_model::topology::{Sites, Topology};
 use splay_report::{Engine, RunDescription};
 use splay_reporters::RunSink;
@@ -89,7 +89,9 @@ impl RunFolder {
         sink.add(OverlapWarning::new(run.groups.clone(), run.instances));
         let nodes = match run.engine {
             Engine::Simulator if spec.stores_views() => nodes(run.instances, run.first_port),
-            Engine::Local if spec.stores_views() => loopback_nodes(run.instances, run.first_port)?,
+            Engine::Local if spec.stores_views() => {
+                loopback_nodes_with_ports(run.instances, run.first_port, spec.common.ports_per_instance())?
+            }
             // The controller puts the views of a job together.
             _ => return Ok(sink),
         };

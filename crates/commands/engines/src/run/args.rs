@@ -24,7 +24,7 @@ Examples:
       run your own program
   splay run cyclon -n 50 --list-type random --list-size 10 --for 2s
       give each instance ten random peers in job.nodes, and stop after two seconds
-  splay run epidemic -n 20 --only 1,7-9 --plot tree -- fanout=3
+  splay run epidemic -n 20 --instance 1,7-9 --plot tree -- fanout=3
       show four instances, draw tree.svg at the end, and pass \"fanout=3\" in arg[1]
   splay run epidemic -n 10 --sandbox --memory 8MB
       sandbox the instances, as a testbed does

@@ -21,7 +21,7 @@ use splay_drivers::system::{clock, host, refused_writes, stalls};
 use splay_model::host::HOSTS_FILE;
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
 use splay_model::topology::Topology;
-use splay_model::{Job, Node, NodeLists, loopback_nodes};
+use splay_model::{Job, Node, NodeLists, loopback_nodes_with_ports};
 use splay_protocol::submission::PlaceOrder;
 use splay_reporters::counters::RunCounters;
 use splay_reporters::perfetto::Perfetto;
@@ -133,17 +133,26 @@ fn watch_for_stalls() -> Result<(), Failure> {
     thread.spawn(tick).map(drop).map_err(Failure::system("start a thread"))
 }
 
-/// Reserves a port for each instance: those that the user has chosen, or the next free ones.
+/// Reserves the ports of all instances: those that the user has chosen, or the next free ones.
 fn reserve_ports(spec: &mut LocalSpec) -> Result<(Vec<Node>, Reservation), Failure> {
     let command = "another `splay run`";
-    let wanted = spec.engine.first_port();
-    let nodes = loopback_nodes(spec.instances, wanted)?;
-    if spec.engine.first_port.is_some() {
-        return Ok((nodes, preflight::reserve(wanted, spec.instances, command)?));
-    }
-    let (first, ports) = preflight::reserve_free(wanted, spec.instances, command)?;
+    let (wanted, each) = (spec.engine.first_port(), spec.common.ports_per_instance());
+    // This also checks that the last port exists.
+    loopback_nodes_with_ports(spec.instances, wanted, each)?;
+    let total = spec.instances * u32::from(each);
+    let reserved = match spec.engine.first_port {
+        Some(_) => preflight::reserve(wanted, total, command).map(|ports| (wanted, ports)),
+        None => preflight::reserve_free(wanted, total, command),
+    };
+    let (first, ports) = reserved.map_err(|mut failure| {
+        // The check has counted each port as an instance.
+        if let Failure::PortTaken { instance, .. } | Failure::Port { instance, .. } = &mut failure {
+            *instance = instance.div_ceil(each.into());
+        }
+        failure
+    })?;
     spec.engine.first_port = Some(first);
-    Ok((loopback_nodes(spec.instances, first)?, ports))
+    Ok((loopback_nodes_with_ports(spec.instances, first, each)?, ports))
 }
 
 /// What the dispatcher expects of the run.
@@ -190,9 +199,12 @@ fn traffic(
     folder: &mut RunFolder,
 ) -> Result<Option<Arc<JobTraffic>>, Failure> {
     let placed = place_instances(spec, &spec.engine.real, folder)?;
-    let network = EmulatedNetwork::of_job(placed, &spec.groups, nodes, 1, spec.seed());
+    let ports = spec.common.ports_per_instance();
+    let network = EmulatedNetwork::of_job(placed, &spec.groups, nodes, ports, spec.seed());
     let network = match faults {
-        Some(plan) => Some(EmulatedNetwork::faulty(network, plan.access_schedules(), nodes, 1, spec.seed())),
+        Some(plan) => {
+            Some(EmulatedNetwork::faulty(network, plan.access_schedules(), nodes, ports, spec.seed()))
+        }
         None => network,
     };
     Ok(network.map(|network| {
@@ -230,7 +242,11 @@ fn configuration(
     Ok(move |job: Job, starts_before: u32| {
         let instance = job.position;
         let mode = match directories.get(instance as usize - 1) {
-            Some(directory) => InstanceMode::Sandboxed(sandbox(directory.clone(), job.me().port)),
+            Some(directory) => InstanceMode::Sandboxed(sandbox(
+                directory.clone(),
+                job.me().port,
+                spec.common.ports_per_instance(),
+            )),
             None => InstanceMode::Hosted,
         };
         InstanceConfig {

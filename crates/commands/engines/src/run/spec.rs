@@ -128,7 +128,7 @@ impl Engine for Local {
 
     fn setting(spec: &LocalSpec) -> String {
         let first = spec.engine.first_port();
-        let last = u32::from(first) + spec.instances - 1;
+        let last = u32::from(first) + spec.instances * u32::from(spec.common.ports_per_instance()) - 1;
         let jit = if spec.engine.jit == Jit::On { "on" } else { "off" };
         format!("ports {first}-{last}, {}, jit {jit}", counted(spec.engine.workers(), "worker"))
     }
@@ -165,6 +165,9 @@ impl LocalSpec {
         check_size(churn)?;
         let (nodes, groups) = divide(&self.common.groups, self.common.size, churn, u16::MAX.into())?;
         self.set_nodes(nodes, groups);
+        if self.common.sandbox || is_remote {
+            self.take_ports_from_header();
+        }
         self.common.fill_defaults();
         if self.common.churn.is_some() {
             self.common.churn_seed = churn.and_then(ExpandedChurn::seed);
@@ -299,7 +302,10 @@ mod tests {
     #[test]
     fn only_instances_that_exist() {
         let error = resolve(&["app.lua", "-n", "3", "--only", "2,4"]).unwrap_err();
-        assert_eq!(error.to_string(), "--only names instance 4, but the run has only 3");
+        assert_eq!(
+            error.to_string(),
+            "--instance names instance 4, but the run has only 3; -n sets their number"
+        );
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::{Args, Parser, ValueHint};
+use splay_common::failure::print_status;
 use splay_simulator::simulation::MAX_INSTANCES;
 
 use super::spec::{SearchRules, Sim, SimSpec};
@@ -201,6 +202,15 @@ impl fmt::Display for Seeds {
 impl Seeds {
     pub fn list(&self) -> &[u64] {
         &self.0
+    }
+}
+
+/// Says so if a list is one seed that could have been meant as a count.
+pub fn note_single_seed(seeds: &[u64]) {
+    if let [seed @ 2..=MAX_SEEDS] = seeds {
+        print_status(&format!(
+            "note: this uses only seed {seed}; for {seed} seeds, write the range 1-{seed}"
+        ));
     }
 }
 

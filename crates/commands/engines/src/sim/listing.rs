@@ -14,9 +14,23 @@ pub fn format_entry(entry: &Entry) -> String {
     cut(&format_whole_entry(entry))
 }
 
+/// Like [`format_entry`], but names nodes by their numbers, as hunts do: `datagram 3 > 1 {...}`. It's for people, whereas
+/// scripts read the addresses in `splay replay --list`.
+pub fn format_event(entry: &Entry) -> String {
+    cut(&line(entry, &what(entry, node_name)))
+}
+
+/// The number of the node with this address, or else the address itself.
+pub fn node_name(address: SocketAddr) -> String {
+    match position(address.ip()) {
+        0 => address.to_string(),
+        node => node.to_string(),
+    }
+}
+
 /// Formats an entry with all of its bytes.
 pub fn format_whole_entry(entry: &Entry) -> String {
-    line(entry, &what(entry))
+    line(entry, &what(entry, |address| address.to_string()))
 }
 
 /// Formats the note about the packet with this number.
@@ -62,7 +76,7 @@ pub fn notable_entries<'a>(entries: &'a [Entry], concerned: &[u32], most: usize)
     chosen.into_iter().skip(first).map(|index| &entries[index]).collect()
 }
 
-fn what(entry: &Entry) -> String {
+fn what(entry: &Entry, name: fn(SocketAddr) -> String) -> String {
     let bytes = &entry.bytes[..];
     match EntryKind::from_number(entry.kind) {
         Some(EntryKind::Started) => "started".to_owned(),
@@ -73,8 +87,8 @@ fn what(entry: &Entry) -> String {
         }
         Some(EntryKind::ThreadDied) => format!("thread died: {}", first_line(bytes)),
         Some(EntryKind::Ended) => format!("ended    {}", first_line(bytes)),
-        Some(EntryKind::Datagram) => sent("datagram", bytes),
-        Some(EntryKind::Stream) => sent("stream  ", bytes),
+        Some(EntryKind::Datagram) => sent("datagram", bytes, name),
+        Some(EntryKind::Stream) => sent("stream  ", bytes, name),
         Some(EntryKind::Connection) => {
             let (which, rest) = bytes.split_first().unwrap_or((&b'?', b""));
             let which = match which {
@@ -82,7 +96,7 @@ fn what(entry: &Entry) -> String {
                 b'e' => "ends    ",
                 _ => "connection",
             };
-            sent(which, rest)
+            sent(which, rest, name)
         }
         Some(EntryKind::Random) => format!("random   {}", hex(bytes)),
         Some(EntryKind::Name) => format!("asks for the address of {}", String::from_utf8_lossy(bytes)),
@@ -103,10 +117,10 @@ fn first_line(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).lines().next().unwrap_or_default().to_owned()
 }
 
-fn sent(what: &str, bytes: &[u8]) -> String {
+fn sent(what: &str, bytes: &[u8], name: fn(SocketAddr) -> String) -> String {
     let (from, rest) = address(bytes);
     let (to, payload) = address(rest);
-    let show = |address: Option<SocketAddr>| address.map_or("?".to_owned(), |address| address.to_string());
+    let show = |address: Option<SocketAddr>| address.map_or("?".to_owned(), name);
     let payload = if payload.is_empty() { String::new() } else { format!(" {}", whole_payload(payload)) };
     format!("{what} {} > {}{payload}", show(from), show(to))
 }
@@ -135,6 +149,10 @@ mod tests {
         assert_eq!(
             format_entry(&entry(EntryKind::Datagram, datagram)),
             "     0.001500 [  7] datagram 10.0.0.1:20000 > 10.0.0.2:20001 {1}"
+        );
+        assert_eq!(
+            format_event(&entry(EntryKind::Datagram, datagram)),
+            "     0.001500 [  7] datagram 1 > 2 {1}"
         );
         // An incomplete entry is formatted as far as possible.
         assert!(format_entry(&entry(EntryKind::Datagram, b"\x04\x0a")).contains("? > ?"));

@@ -14,7 +14,7 @@ pub mod prefix;
 pub(crate) mod recording;
 pub mod release;
 pub mod run;
-mod run_reporter;
+pub(crate) mod run_reporter;
 pub mod saved_failure;
 pub(crate) mod seeds;
 pub mod spec;

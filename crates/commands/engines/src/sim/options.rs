@@ -93,9 +93,9 @@ pub fn configuration(
     let modes = if spec.common.sandbox {
         let folder = |instance| files.create(instance);
         let folders = (1..=spec.instances).map(folder).collect::<Result<Vec<PathBuf>, _>>()?;
-        let port = engine.port;
+        let (port, ports) = (engine.port, spec.common.ports_per_instance());
         let mode = move |position: u32| {
-            InstanceMode::Sandboxed(sandbox(folders[position as usize - 1].clone(), port))
+            InstanceMode::Sandboxed(sandbox(folders[position as usize - 1].clone(), port, ports))
         };
         Modes(Arc::new(mode))
     } else {

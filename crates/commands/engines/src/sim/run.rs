@@ -21,7 +21,7 @@ use splay_viewer::{ViewerRecorder, watch, write_page};
 
 use super::capture::Capture;
 use super::folders::{FILES, InstanceFolders, copy_result};
-use super::listing::{format_entry, notable_entries};
+use super::listing::{format_event, notable_entries};
 use super::memory::{self, MemoryForecast};
 use super::prefix::ForkedRun;
 use super::run_reporter::{RunReporter, append_to, lock};
@@ -269,7 +269,7 @@ fn repeat_message(spec: &SimSpec, stopped: Duration, tail: &[&Entry]) -> String 
     let mut text = String::new();
     if !tail.is_empty() {
         text.push_str("splay: last events:\n");
-        tail.iter().for_each(|entry| text.push_str(&format!("{}\n", format_entry(entry))));
+        tail.iter().for_each(|entry| text.push_str(&format!("{}\n", format_event(entry))));
     }
     let words = spec.command_line_with(&["--record".to_owned(), format!("{}.rec", spec.name)]);
     text.push_str(&format!(

@@ -19,7 +19,7 @@ use splay_reporters::summary::Summary;
 use splay_reporters::warnings;
 use splay_runtime::program::Program;
 
-use super::args::{Seeds, SimArgs};
+use super::args::{Seeds, SimArgs, note_single_seed};
 use super::run_reporter::{SIMULATION, SimulationFile};
 use super::spec::SimSpec;
 use super::task::SimTask;
@@ -71,6 +71,7 @@ impl SeedResult {
 /// Runs all seeds and prints a table.
 pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
     let spec = SimSpec::simulated(args)?;
+    note_single_seed(seeds.list());
     // The command for a single seed is in that seed's folder.
     let mut more = vec!["--seeds".to_owned(), seeds.to_string()];
     more.extend(args.independent.then(|| "--independent".to_owned()));

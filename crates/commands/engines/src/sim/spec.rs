@@ -30,8 +30,8 @@ options!(
     pub struct Sim {
         #[command(flatten)]
         pub network: NetworkOptions,
-        /// Port that every instance uses.
-        #[arg(long, value_name = "P", default_value_t = DEFAULT_PORT)]
+        /// Give every instance this port, on its own address.
+        #[arg(long = "first-port", alias = "port", value_name = "P", default_value_t = DEFAULT_PORT)]
         #[arg(value_parser = clap::value_parser!(u16).range(1..))]
         #[arg(help_heading = "Network", hide_short_help = true)]
         #[serde(rename = "first_port")]
@@ -164,6 +164,9 @@ impl SimSpec {
         if self.engine.rules.schedule.is_some() && (faults.is_some() || self.shapes_network()) {
             let text = "--schedule decides when messages arrive: faults and network options don't apply";
             return Err(Failure::Usage(text.into()));
+        }
+        if self.common.sandbox {
+            self.take_ports_from_header();
         }
         self.count_instances()?;
         check_pins(&self.groups, self.engine.topology(), false)?;

@@ -60,10 +60,10 @@ options!(
         /// Seed the churn script's random choices [default: the script's `seed`, or --seed].
         #[arg(long, value_name = "S", requires = "churn", help_heading = "Faults", hide_short_help = true)]
         pub churn_seed: Option<u64>,
-        /// Inject the faults in this script.
+        /// Inject the faults in this script; repeatable.
         ///
-        /// Give a file, or write the rules inline: 'at 5s crash node 1'. `splay doc faults` explains the
-        /// language.
+        /// Give a file, or write the rules inline: 'at 5s crash node 1; at 8s restart node 1'. `splay doc
+        /// faults` explains the language.
         #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Faults")]
         #[serde(skip_serializing_if = "Option::is_none")]
         pub faults: Option<PathBuf>,
@@ -72,10 +72,10 @@ options!(
         #[arg(help_heading = "Faults", hide_short_help = true)]
         #[serde(rename = "grace_seconds", with = "json::seconds")]
         pub grace: Duration,
-        /// Fill each node list with the first nodes, or with random ones.
+        /// Choose the nodes of each list.
         #[arg(long, value_name = "TYPE", default_value = "head")]
         #[arg(value_parser = EnumValueParser::<ListKind>::new().map(ListType::from))]
-        #[arg(help_heading = "Instances", hide_short_help = true)]
+        #[arg(help_heading = "Instances")]
         pub list_type: ListType,
         /// Give each instance a list of K nodes [default: all].
         #[arg(long, value_name = "K", help_heading = "Instances")]
@@ -110,6 +110,11 @@ options!(
         /// files are saved with the results.
         #[arg(long, help_heading = "Instances")]
         pub sandbox: bool,
+        /// Give each instance N consecutive ports [default: 1; with --sandbox, as in the program's header].
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+        #[arg(help_heading = "Network", hide_short_help = true)]
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub ports: Option<u16>,
         /// Arguments to pass to the application in `arg`.
         #[arg(last = true, value_name = "ARGS", help_heading = None)]
         pub arguments: Vec<String>,
@@ -123,6 +128,10 @@ impl Common {
 
     pub fn set_seed(&mut self, seed: Seed) {
         (self.seed, self.seeding.chosen) = (Some(seed.number), Some(seed.seeding));
+    }
+
+    pub fn ports_per_instance(&self) -> u16 {
+        self.ports.unwrap_or(1)
     }
 
     /// The time at which the run stops, if it hasn't finished by then.

@@ -41,6 +41,7 @@ const COMMON: Samples = &[
     &["--memory=20MiB", "--memory=64MB"],
     &["--plot=ring", "--plot=tree"],
     &["--sandbox"],
+    &["--ports=1", "--ports=3"],
     &["--topology=regions", "--topology=-odd.gml"],
     &["--queue=7"],
     &["--queueing=fair", "--queueing=fifo"],

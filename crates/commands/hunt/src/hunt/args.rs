@@ -1,6 +1,7 @@
 //! The arguments of `splay hunt`.
 
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
@@ -14,8 +15,8 @@ use splay_model::quantity::positive_duration;
 use super::kind::FaultKind;
 use super::limits::{MostNodes, Spare};
 
-/// Runs of a hunt without `--seeds` and `--budget`.
-pub const DEFAULT_RUNS: u64 = 1000;
+/// Runs of a hunt without `--count` and `--budget`.
+const DEFAULT_RUNS: u64 = 1000;
 
 const SHORT_EXAMPLES: &str = "\
 Examples:
@@ -25,16 +26,16 @@ const EXAMPLES: &str = "\
 Examples:
   splay hunt raft -n 5
       try a thousand one-minute runs, each with a different seed and different faults
-  splay hunt raft -n 3 --seeds 5 --sandbox -- files=raft
+  splay hunt raft -n 3 --count 5 --sandbox -- files=raft
       try five runs in which restarted instances keep their files
-  splay hunt chord -n 5 --seeds 5 --kinds loss,duplicate,delay
+  splay hunt chord -n 5 --count 5 --kinds loss,duplicate,delay
       inject only these kinds of faults
-  splay hunt chord -n 5 --seeds 5 --spare crash:1 --at-most pause:1
+  splay hunt chord -n 5 --count 5 --spare crash:1 --at-most pause:1
       never crash instance 1, and pause at most one instance per run
-  splay hunt pbft -n 4 --twins 1 --seeds 5
+  splay hunt pbft -n 4 --twins 1 --count 5
       make one of four replicas Byzantine
   echo 'at 5s crash node 2 for 3s' > crash.faults
-  splay hunt chord -n 5 --seeds 5 --faults crash.faults
+  splay hunt chord -n 5 --count 5 --faults crash.faults
       inject faults from a script, and vary the order of packets
   splay hunt raft -n 5 --budget 10m --corpus found --failures
       hunt for ten minutes, starting from the runs of earlier hunts; count errors as violations
@@ -90,6 +91,10 @@ fn describe_random_latency(latency: clap::Arg) -> clap::Arg {
     latency.help(short).long_help(long)
 }
 
+fn hide_in_short_help(option: clap::Arg) -> clap::Arg {
+    option.hide_short_help(true)
+}
+
 fn describe_time_limit(limit: clap::Arg) -> clap::Arg {
     limit.default_value("60s").help("Simulate this much virtual time in each run").long_help(
         "Simulate this much virtual time in each run.\n\n\
@@ -101,13 +106,20 @@ fn describe_time_limit(limit: clap::Arg) -> clap::Arg {
 #[derive(Debug, Clone, Args)]
 #[command(after_help = SHORT_EXAMPLES, after_long_help = EXAMPLES)]
 #[command(mut_arg("latency", describe_random_latency), mut_arg("time_limit", describe_time_limit))]
+#[command(mut_arg("churn", hide_in_short_help), mut_arg("list_type", hide_in_short_help))]
+#[command(mut_arg("list_size", hide_in_short_help))]
 pub struct HuntArgs {
     #[command(flatten)]
     pub world: WorldArgs,
     /// Stop after this many runs [default: 1000; no limit with --budget].
+    ///
+    /// The runs use consecutive seeds, starting at --seed. You can also give them as a range: --seeds 101-200.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     #[arg(help_heading = "Search")]
-    pub seeds: Option<u64>,
+    count: Option<u64>,
+    /// A range of seeds, or the released spelling of `--count`.
+    #[arg(long, value_name = "FIRST-LAST", conflicts_with = "count", hide = true)]
+    seeds: Option<HuntSeeds>,
     /// Stop starting new runs after this much real time, such as 10m.
     #[arg(long, value_name = "TIME", value_parser = positive_duration, help_heading = "Search")]
     #[arg(hide_short_help = true)]
@@ -117,12 +129,11 @@ pub struct HuntArgs {
     /// [default: see below; with --faults, only the packet order varies]
     #[arg(long, value_name = "KINDS", value_parser = super::kind::parser(), value_delimiter = ',', help_heading = "Faults")]
     pub kinds: Vec<FaultKind>,
-    /// Make crashes and partitions permanent, and require a connected majority to make progress.
+    /// Make faults permanent, and require a majority to make progress.
     ///
-    /// Half of the runs get permanent faults, including crashes for programs that keep their state in memory.
-    /// Progress is defined by check.eventually and check.converges.
+    /// Half of the runs get permanent crashes and partitions, even if the program keeps its state in memory. The
+    /// majority must still be connected. Progress is defined by check.eventually and check.converges.
     #[arg(long, conflicts_with_all = ["churn", "faults", "twins"], help_heading = "Faults")]
-    #[arg(hide_short_help = true)]
     pub permanent: bool,
     /// Make N instances Byzantine by giving each a twin with the same address and keys.
     ///
@@ -167,7 +178,50 @@ pub struct HuntArgs {
     pub runner: Option<SimSpec>,
 }
 
+/// The value of `--seeds`. Unlike in other commands, a single number has always been a count here.
+#[derive(Debug, Clone, Copy)]
+struct HuntSeeds {
+    first: Option<u64>,
+    count: u64,
+}
+
+impl FromStr for HuntSeeds {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<HuntSeeds, Self::Err> {
+        let error = "a hunt's seeds must be one range, such as 1-20";
+        let number = |text: &str| text.trim().parse::<u64>().map_err(|_| error);
+        let (first, count) = match text.split_once('-') {
+            None => (None, number(text)?),
+            Some((first, last)) => {
+                let (first, last) = (number(first)?, number(last)?);
+                (Some(first), last.checked_sub(first).ok_or(error)?.saturating_add(1))
+            }
+        };
+        if count == 0 { Err(error) } else { Ok(HuntSeeds { first, count }) }
+    }
+}
+
 impl HuntArgs {
+    /// Turns `--seeds` into `--seed` and `--count`.
+    pub fn resolve_seeds(mut self) -> Result<HuntArgs, Failure> {
+        let Some(HuntSeeds { first, count }) = self.seeds.take() else { return Ok(self) };
+        self.count = Some(count);
+        if let Some(first) = first {
+            // Without the option, the seed is 1.
+            let given = self.world.common.seed.replace(first);
+            if given.is_some_and(|seed| seed != 1 && seed != first) {
+                return Err(Failure::Usage("a range of --seeds can't be combined with --seed".to_owned()));
+            }
+        }
+        Ok(self)
+    }
+
+    /// The greatest number of runs.
+    pub fn max_runs(&self) -> u64 {
+        self.count.unwrap_or(if self.budget.is_some() { u64::MAX } else { DEFAULT_RUNS })
+    }
+
     /// The spec of one run without faults.
     pub fn spec(&self) -> Result<SimSpec, Failure> {
         let mut spec = self.world.spec();

@@ -54,7 +54,7 @@ use splay_reporters::results::Results;
 use splay_runtime::program::Program;
 
 use ambush::Ambush;
-use args::{DEFAULT_RUNS, HuntArgs};
+use args::HuntArgs;
 use corpus::Corpus;
 use messages::RunOutcome;
 use plan::{DraftPlan, HuntPlan, Remarks};
@@ -114,7 +114,7 @@ impl SearchControl<'_> {
 pub fn execute(args: &HuntArgs) -> Result<ExitCode, Failure> {
     match &args.runner {
         Some(spec) => runner::serve(spec),
-        None => run(args),
+        None => run(&args.clone().resolve_seeds()?),
     }
 }
 
@@ -142,7 +142,7 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
 
     let bar = if args.world.results.no_progress || args.json { None } else { progress::bar() };
     let control = SearchControl { interrupt: &interrupt, bar: bar.as_ref() };
-    let runs = args.seeds.unwrap_or(if args.budget.is_some() { u64::MAX } else { DEFAULT_RUNS });
+    let runs = args.max_runs();
     let space = plan.space(corpus.as_ref().map_or(&[], |corpus| &corpus.cases));
     let search = Search { planner: Planner::new(space, &plan.first), runs, budget: args.budget };
     let mut stats = SearchStats::new(&plan);
@@ -253,7 +253,7 @@ fn shrink_violation(
 fn warn_of_numeric_folder(args: &HuntArgs) {
     if let Some(count) = args.world.results.runs.to_str().and_then(|name| name.parse::<u64>().ok()) {
         print_status(&format!(
-            "warning: --runs names the folder for the results; for {count} runs, use --seeds {count}"
+            "warning: the results go into the folder `{count}`; for {count} runs, use --count {count}"
         ));
     }
 }

@@ -7,8 +7,8 @@
 //! * If a pair has several values, the median counts. `timeout` is a lost packet. So is a round trip of 0, if
 //!   the pair has another value.
 //! * If a further column tells quantities, statistics or outcomes apart (`rtt` and `jitter`, `ok` and
-//!   `timeout`), the reader stops. `splay topology convert --only status=ok` selects rows, and `--value`
-//!   without `--only` takes all.
+//!   `timeout`), the reader stops. `splay topology convert --rows status=ok` selects rows, and `--value`
+//!   without `--rows` takes all.
 //! * A list without latencies can have lengths instead, which light in fibre has to travel.
 //! * Numbers from 0 or 1 without gaps are positions. Other numbers, such as those of autonomous systems, are
 //!   names: the first site in the file gets the first position.
@@ -250,7 +250,7 @@ impl<'a> List<'a> {
             let Some(first) = kinds.next().filter(|cell| is_kind(cell)) else { continue };
             if let Some(other) = kinds.find(|cell| *cell != first).filter(|cell| is_kind(cell)) {
                 let command = format!("{} {} {}", LatencyReading::COMMAND, shell_word(file), self.options());
-                let only = format!("--only {}={}", column.argument(self.columns), shell_word(first));
+                let only = format!("--rows {}={}", column.argument(self.columns), shell_word(first));
                 let problem = format!(
                     "has rows of `{first}` and of `{other}`. Choose some: {command} {only}  or all: {command}"
                 );

@@ -291,7 +291,7 @@ fn rows_of_different_kinds_are_not_mixed() {
         ("src,dst,rtt_ms,success\na,b,36,1\na,b,1000,0\n", "success", "1"),
     ] {
         let error = read(text).unwrap_err();
-        assert!(error.contains(&format!("--only {column}={cell} ")), "{error}");
+        assert!(error.contains(&format!("--rows {column}={cell} ")), "{error}");
         let only =
             |cell: &str| LatencyOptions { only: Some((column.into(), cell.into())), ..Default::default() };
         assert_eq!(read_with(text, &only(cell)).unwrap().0.latency(0, 1), ms(18), "{text}");

@@ -29,8 +29,41 @@ pub const MAX_TIME: Duration = Duration::from_secs(1_000_000_000);
 
 /// Whether the value of an option is a script itself, and not the name of a file.
 pub fn is_script_text(value: &str) -> bool {
-    let is_first_word = |word: &str| ["at", "from"].iter().any(|known| known.eq_ignore_ascii_case(word));
-    value.contains('\n') || value.trim().split_once(' ').is_some_and(|(word, _)| is_first_word(word))
+    let value = split_rules(value);
+    value.contains('\n') || starts_with_keyword(&value, &["at", "from"])
+}
+
+/// Puts each rule of an inline script on its own line: `at 1s crash node 1; at 2s restart node 1`.
+///
+/// A semicolon only counts if another rule or the end of the line follows it, and if it isn't in a comment or in quotes.
+pub fn split_rules(text: &str) -> String {
+    // The parser reports a comment that is never closed.
+    let Ok(bare) = without_comments(text) else { return text.to_owned() };
+    let mut result = String::new();
+    for (line, bare) in text.split_inclusive('\n').zip(&bare) {
+        let (mut start, mut quote) = (0, None);
+        for (at, character) in bare.char_indices() {
+            match (character, quote) {
+                ('`' | '"', None) => quote = Some(character),
+                (';', None) => {
+                    let next = &bare[at + 1..];
+                    if next.trim().is_empty() || starts_with_keyword(next, &["at", "from", "group", "seed"]) {
+                        result.extend([&line[start..at], "\n"]);
+                        start = line.len() - line[at + 1..].trim_start_matches(' ').len();
+                    }
+                }
+                _ if quote == Some(character) => quote = None,
+                _ => {}
+            }
+        }
+        result.push_str(&line[start..]);
+    }
+    result
+}
+
+fn starts_with_keyword(text: &str, keywords: &[&str]) -> bool {
+    let is_keyword = |word: &str| keywords.iter().any(|known| known.eq_ignore_ascii_case(word));
+    text.trim().split_once(' ').is_some_and(|(word, _)| is_keyword(word))
 }
 
 /// A parsed script.

@@ -63,8 +63,8 @@ pub fn pages(catalogue: &[Named]) -> Vec<File> {
     files
 }
 
-fn index(catalogue: &[Named]) -> String {
-    let mut text = format!("{NOTE}# Libraries\n\n`splay doc NAME` shows these pages in the terminal.\n");
+/// Divides the modules into the sections of the index, each with its title.
+pub fn sections(catalogue: &[Named]) -> [(&'static str, Vec<&Named>); 5] {
     let core = CORE.iter().filter_map(|core| catalogue.iter().find(|(name, _)| name == core));
     let services = catalogue.iter().filter(|(name, _)| SERVICES.contains(name));
     let protocols = catalogue.iter().filter(|(name, _)| INTERNET_PROTOCOLS.contains(name));
@@ -72,11 +72,20 @@ fn index(catalogue: &[Named]) -> String {
         !CORE.contains(name) && !SERVICES.contains(name) && !INTERNET_PROTOCOLS.contains(name)
     });
     let is_own = |(name, _): &&Named| name.starts_with("splay.") || *name == GLOBALS;
-    index_table(&mut text, "Core modules", core);
-    index_table(&mut text, "Other SPLAY modules", others.clone().filter(is_own));
-    index_table(&mut text, "Sockets, encodings and cryptography", others.filter(|module| !is_own(module)));
-    index_table(&mut text, "Services", services);
-    index_table(&mut text, "Internet protocols", protocols);
+    [
+        ("Core modules", core.collect()),
+        ("Other SPLAY modules", others.clone().filter(is_own).collect()),
+        ("Sockets, encodings and cryptography", others.filter(|module| !is_own(module)).collect()),
+        ("Services", services.collect()),
+        ("Internet protocols", protocols.collect()),
+    ]
+}
+
+fn index(catalogue: &[Named]) -> String {
+    let mut text = format!("{NOTE}# Libraries\n\n`splay doc NAME` shows these pages in the terminal.\n");
+    for (title, modules) in sections(catalogue) {
+        index_table(&mut text, title, &modules);
+    }
     text.push_str(
         "\n## Conventions\n\n\
          Times are in seconds, and sizes are in bytes. A node is either a [node value](../messages.md#nodes-as-values)\n\
@@ -93,7 +102,7 @@ fn index(catalogue: &[Named]) -> String {
     text
 }
 
-fn index_table<'a>(text: &mut String, title: &str, modules: impl Iterator<Item = &'a Named>) {
+fn index_table(text: &mut String, title: &str, modules: &[&Named]) {
     writeln!(text, "\n## {title}\n\n| module | description |\n|---|---|").expect("to a string");
     for (name, module) in modules {
         let link = match same_as(name) {

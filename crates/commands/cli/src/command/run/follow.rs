@@ -1,5 +1,5 @@
 //! Runs a job as a source of reports: submits it, hands its events and reports to the run's sink, and kills it when the run has
-//! to stop. `splay run --on` and `splay submit --runs` both do this.
+//! to stop. `splay run --on` and `splay submit --results` both do this.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -96,6 +96,7 @@ fn submission(spec: &TestbedSpec, scenario: &Scenario) -> Result<Submission, Fai
         limits: Limits {
             max_memory_bytes: spec.common.max_memory_bytes.unwrap_or(defaults.limits.max_memory_bytes),
             slice_milliseconds: real.slice.0.unwrap_or(MAX_SLICE).as_millis() as u32,
+            ports: spec.common.ports_per_instance(),
             ..defaults.limits
         },
         strict: true,

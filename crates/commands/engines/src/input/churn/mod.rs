@@ -1,20 +1,22 @@
 //! Churn files on the command line: reads and expands traces and scripts, and prints their warnings.
 
 use std::io::Read;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use splay_common::failure::Failure;
+use splay_files::paths::plain;
 use splay_import::text;
 use splay_model::churn::{ChurnTrace, ExpandOptions, expand_for_job, order_rules};
 use splay_model::groups::{Group, Groups};
 use splay_model::quantity::duration;
-use splay_model::script::{ChurnRule, Script, SourceError, is_script_text};
+use splay_model::script::{ChurnRule, Script, SourceError, is_script_text, split_rules};
 use splay_reporters::warnings;
 
 use crate::input::run_args::SeedingArgs;
 use crate::input::topology::SiteSource;
+use crate::input::traces;
 
 /// Settings for the expansion of a script. A trace needs none.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
@@ -110,7 +112,7 @@ pub fn load(path: &Path, settings: &SettingsArgs) -> Result<ExpandedChurn, Failu
 pub fn read_script(value: &Path) -> Result<(&Path, String), Failure> {
     let exists = splay_common::snapshot::locate(value).exists();
     match value.to_str().filter(|text| is_script_text(text) && !exists) {
-        Some(text) => Ok((Path::new("script"), format!("{text}\n"))),
+        Some(text) => Ok((Path::new("script"), format!("{}\n", split_rules(text)))),
         None if !exists && value.extension().is_none() && value.to_string_lossy().contains(' ') => {
             let hint =
                 "there is no such file, and an inline rule starts with a time, as in 'at 5s crash node 1'";
@@ -118,6 +120,25 @@ pub fn read_script(value: &Path) -> Result<(&Path, String), Failure> {
         }
         None => Ok((value, read(value)?)),
     }
+}
+
+/// Joins scripts, each a file or text, into one inline script.
+pub fn join_scripts(values: &[PathBuf]) -> Result<String, Failure> {
+    let mut parts = Vec::new();
+    for value in values {
+        let (path, text) = read_script(value)?;
+        // In the joined script, an error would have neither its file nor its line.
+        let script = parse_script(&text).map_err(|error| Failure::Source { path: path.to_owned(), error })?;
+        let is_moved = |trace: &PathBuf| plain(&path.with_file_name(trace)) != plain(trace);
+        if traces::names(&script).iter().any(is_moved) {
+            return Err(Failure::Usage(format!(
+                "{}: its traces are relative to its folder, so it can't be combined with another --faults",
+                path.display()
+            )));
+        }
+        parts.push(text.trim_end().to_owned());
+    }
+    Ok(parts.join("\n"))
 }
 
 /// Parses a script. If the line of an error looks like a row of a table, the error names the command that reads tables.

@@ -1,66 +1,20 @@
-//! The reservation header of a program: a comment with submission options.
-//!
-//! ```lua
-//! --[[
-//! BEGIN SPLAY RESSOURCES RESERVATION
-//! nb_splayds 20
-//! max_mem 8388608
-//! END SPLAY RESSOURCES RESERVATION
-//! --]]
-//! ```
+//! Reads a job's options from the [reservation header](crate::input::header) of its program.
 
 use splay_common::failure::Failure;
 
 use super::{OptionFile, Value};
-
-/// Programs use both spellings.
-const NAMES: [&str; 2] = ["SPLAY RESSOURCES RESERVATION", "SPLAY RESOURCES RESERVATION"];
+use crate::input::header::{Entry, entries};
 
 impl OptionFile<'_> {
     /// Reads the options in a program's header. It needn't have one.
     pub fn read_header(&mut self, source: &[u8]) -> Result<(), Failure> {
-        let mut open = None;
-        for (index, bytes) in source.split(|&byte| byte == b'\n').enumerate() {
-            let line = index + 1;
-            let is = |what: &str| NAMES.iter().any(|name| contains(bytes, &format!("{what} {name}")));
-            let Some(begun) = open else {
-                if is("BEGIN") {
-                    open = Some(line);
-                }
-                continue;
-            };
-            if is("END") {
-                open = None;
-                continue;
-            }
-            if is("BEGIN") {
-                let message = format!("the reservation header of line {begun} has no END line");
-                return Err(self.error(line, message));
-            }
-            let text = std::str::from_utf8(bytes)
-                .map_err(|_| self.error(line, "a line of the reservation header is not UTF-8"))?;
-            let text = text.trim().trim_start_matches('-').trim();
-            if text.is_empty() || text.starts_with('#') {
-                continue;
-            }
-            let (key, value) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
-            let value = value.trim();
-            let value = value.strip_prefix('=').map_or(value, str::trim);
-            let value = value.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(value);
+        for Entry { line, key, value } in
+            entries(source).map_err(|(line, message)| self.error(line, message))?
+        {
             self.set(line, key, Value::Words(value.to_owned()))?;
         }
-        match open {
-            Some(line) => {
-                let message = format!("the reservation header has no line `END {}`", NAMES[0]);
-                Err(self.error(line, message))
-            }
-            None => Ok(()),
-        }
+        Ok(())
     }
-}
-
-fn contains(line: &[u8], text: &str) -> bool {
-    line.windows(text.len()).any(|window| window == text.as_bytes())
 }
 
 #[cfg(test)]

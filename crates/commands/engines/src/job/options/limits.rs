@@ -1,8 +1,10 @@
 //! The options that limit what each instance of a job may use.
 
+use std::time::Duration;
+
 use clap::Args;
 use splay_model::Limits;
-use splay_model::quantity::{size, size_limit};
+use splay_model::quantity::{positive_duration, size, size_limit};
 
 use super::set;
 use super::values::{positive, whole};
@@ -47,8 +49,11 @@ options! {
         /// Limit each instance to N TCP sockets and N UDP sockets [default: 1024].
         #[arg(long, value_name = "N", value_parser = whole::<u32>, hide_short_help = true)]
         pub max_sockets: Option<u32>,
-        /// Kill any thread that runs this long without yielding [default: 10000].
-        #[arg(long, value_name = "MS", value_parser = positive::<u32>, hide_short_help = true)]
+        /// Kill any thread that runs this long without yielding [default: 10s].
+        #[arg(long, value_name = "TIME", value_parser = positive_duration, hide_short_help = true)]
+        pub slice: Option<Duration>,
+        /// The released spelling of `--slice`, and its name in the API.
+        #[arg(long, value_name = "MS", value_parser = positive::<u32>, conflicts_with = "slice", hide = true)]
         pub slice_milliseconds: Option<u32>,
         /// Limit each instance to P thousandths of a CPU core [default: no limit].
         #[arg(long, value_name = "P", value_parser = whole::<u32>, hide_short_help = true)]
@@ -60,6 +65,11 @@ options! {
         #[arg(long = "max-log", value_name = "SIZE", value_parser = size_limit, hide_short_help = true)]
         pub max_log_bytes: Option<u64>,
     }
+}
+
+/// Rounds up, so that a short time doesn't become 0.
+fn milliseconds(time: Duration) -> u32 {
+    u32::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX)
 }
 
 impl LimitOptions {
@@ -75,7 +85,7 @@ impl LimitOptions {
         set(&mut limits.job_send_bytes_per_second, self.job_send_bytes_per_second);
         set(&mut limits.job_receive_bytes_per_second, self.job_receive_bytes_per_second);
         set(&mut limits.max_sockets, self.max_sockets);
-        set(&mut limits.slice_milliseconds, self.slice_milliseconds);
+        set(&mut limits.slice_milliseconds, self.slice.map(milliseconds).or(self.slice_milliseconds));
         set(&mut limits.cpu_permille, self.cpu_permille);
         set(&mut limits.traffic_threads, self.traffic_threads);
         set(&mut limits.max_log_bytes, self.max_log_bytes);

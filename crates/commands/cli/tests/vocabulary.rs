@@ -1,0 +1,198 @@
+//! Tests that the command line accepts what people type, that released spellings keep working, and that hints name the slip.
+
+use crate::support::{Outcome, Workspace};
+
+/// Node 1 violates a check when node 2 greets it.
+const GREETING: &str = "require 'splay.base'
+    local messages, check = require 'splay.messages', require 'splay.check'
+    function messages.on.hello() check.unreachable('greeted') end
+    events.run(function()
+      if job.position == 2 then events.sleep(1) messages.send(messages.nodes()[1], 'hello') end
+    end)";
+
+const IDLE: &str = "require 'splay.base' events.run(function() events.sleep(9) print(math.random()) end)";
+
+fn splay(workspace: &Workspace, line: &str, more: &[&str]) -> Outcome {
+    Outcome::of(workspace.splay(&[&line.split(' ').collect::<Vec<_>>(), more].concat()))
+}
+
+#[test]
+fn the_help_shows_one_name_and_the_released_one_still_parses() {
+    let workspace = Workspace::new();
+    for (command, shown, released, value) in [
+        ("sim", "--results", "--runs", "out"),
+        ("sim", "--instance", "--only", "1"),
+        ("sim", "--first-port", "--port", "99"),
+        ("run", "--results", "--runs", "out"),
+        ("hunt", "--count", "--seeds", "5"),
+        ("plot", "--results", "--runs", "out"),
+        ("attach", "--results", "--runs", "out"),
+        ("experiment show", "--results", "--runs", "out"),
+        ("experiment verify", "--count", "--runs", "5"),
+        ("topology convert", "--rows", "--only", "a=b"),
+        ("submit", "--results", "--runs", "out"),
+        ("submit", "--slice", "--slice-milliseconds", "5"),
+        ("job", "--instance", "--only", "1"),
+        ("up", "--data", "--keep", "out"),
+    ] {
+        let help = splay(&workspace, command, &[released, value, "--help"]).ended(0).out;
+        let is_listed = |option: &str| help.contains(&format!("  {option} <"));
+        assert!(is_listed(shown) && !is_listed(released), "{command} {shown}: {help}");
+    }
+}
+
+#[test]
+fn a_hunt_takes_a_count_or_a_range_of_seeds() {
+    let workspace = Workspace::with(GREETING);
+    let first_seed = |options: &str| {
+        splay(&workspace, &format!("hunt app.lua -n 2 --for 2s -j 1 {options}"), &[]).ended(1);
+        let hunt: serde_json::Value =
+            serde_json::from_str(&workspace.read("runs/app/latest/hunt.json")).unwrap();
+        hunt["violation"]["after"]["seed"].as_u64()
+    };
+    assert_eq!(first_seed("--seeds 7-9"), Some(7));
+    assert_eq!(first_seed("--seeds 7"), Some(1));
+
+    workspace.write(
+        "app.lua",
+        &format!("require('splay.check').always('fine', function() return true end) {IDLE}"),
+    );
+    for options in ["--seeds 7-9", "--seeds 3", "--count 3"] {
+        let out = splay(&workspace, &format!("hunt app.lua -n 2 --for 2s -j 1 --json {options}"), &[]).out;
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&out).unwrap()["runs"], 3, "{options}");
+    }
+    for wrong in ["--seeds 3,7", "--seeds 9-7", "--seeds 0", "--seeds 1-3 --seed 5", "--seeds 1-3 --count 2"]
+    {
+        splay(&workspace, &format!("hunt app.lua {wrong}"), &[]).ended(2);
+    }
+}
+
+#[test]
+fn a_single_seed_that_looks_like_a_count_gets_a_note() {
+    let workspace = Workspace::with(IDLE);
+    workspace.write("e.toml", "app = 'app.lua'\nseeds = 5\n");
+    for (line, has_note) in [
+        ("sim app.lua --seeds 5", true),
+        ("sim app.lua --seeds 1", false),
+        ("experiment run e.toml --dry-run", true),
+    ] {
+        assert_eq!(
+            splay(&workspace, line, &[]).ended(0).err.contains("write the range 1-"),
+            has_note,
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn fault_rules_can_be_repeated_or_separated_by_semicolons() {
+    let workspace = Workspace::with(IDLE);
+    workspace.write("one.faults", "at 1s crash node 1 # for ever\n");
+    workspace.write("both.faults", "at 1s crash node 1\nat 2s crash node 2\n");
+    let sim = |faults: &[&str]| splay(&workspace, "sim app.lua -n 3", faults);
+    let expected = sim(&["--faults", "both.faults"]).ended(0);
+    assert_eq!(expected.lines().len(), 1);
+    for faults in [
+        &["--faults", "at 1s crash node 1", "--seed=1", "--faults=at 2s crash node 2"][..],
+        &["--faults", "one.faults", "--faults", "at 2s crash node 2"],
+        &["--faults", "at 1s crash node 1; at 2s crash node 2;"],
+        &["--faults", "group a = {2}; at 1s crash node 1;at 2s crash a # not; at 3s crash node 3"],
+        &["--faults", "both.faults", "--", "--faults", "at 3s crash node 3"],
+    ] {
+        assert_eq!(sim(faults).ended(0).out, expected.out, "{faults:?}");
+    }
+    let code = sim(&["--faults", "at 1s call node 1 `print('a; at b')`"]).ended(0);
+    assert!(code.lines().contains(&"a; at b"), "{code:?}");
+
+    workspace.write("wrong.faults", "at 1s crahs node 1\n");
+    let wrong = sim(&["--faults", "one.faults", "--faults", "wrong.faults"]).ended(4);
+    assert!(wrong.err.contains("wrong.faults:1:"), "{wrong:?}");
+}
+
+#[test]
+fn an_experiment_needs_no_action_and_help_finds_topics() {
+    let workspace = Workspace::with(IDLE);
+    workspace.write("e.toml", "app = 'app.lua'\n");
+    let out = |line: &str| splay(&workspace, line, &[]).ended(0).out;
+    for line in ["experiment e.toml --dry-run", "experiment --dry-run e.toml"] {
+        assert_eq!(out(line), out("experiment run e.toml --dry-run"));
+    }
+    assert!(splay(&workspace, "experiment shwo e.toml", &[]).ended(2).err.contains("`show`?"));
+
+    assert_eq!(out("help faults"), out("doc faults"));
+    assert_eq!(out("help events.wait"), out("doc events.wait"));
+    assert_eq!(out("help check"), out("check --help"));
+    assert!(splay(&workspace, "help rum", &[]).ended(2).err.contains("`run`?"));
+}
+
+#[test]
+fn a_results_folder_can_be_replayed() {
+    let workspace = Workspace::with(GREETING);
+    for command in ["hunt app.lua -n 2 --for 2s -j 1", "sim app.lua -n 2"] {
+        splay(&workspace, command, &[]).ended(1);
+        for folder in ["runs/app/latest", "runs/app"] {
+            let replay = splay(&workspace, "replay", &[folder]).ended(0);
+            assert!(replay.err.contains("violates `greeted`"), "{command}: {replay:?}");
+        }
+    }
+    workspace.write("app.lua", IDLE);
+    assert!(splay(&workspace, "replay runs/app", &[]).ended(9).err.contains("differs from the original"));
+    assert!(splay(&workspace, "replay runs", &[]).ended(3).err.contains("this folder has neither"));
+}
+
+#[test]
+fn people_see_node_numbers_and_scripts_see_addresses() {
+    let workspace = Workspace::with(GREETING);
+    let sim = splay(&workspace, "sim app.lua -n 2 --record a.rec", &[]).ended(1);
+    assert!(sim.err.contains("datagram 2 > 1 "), "{sim:?}");
+    let flight = splay(&workspace, "replay a.rec --until 1.01s -e :flight", &[]).ended(0);
+    assert!(flight.out.contains(" 2 > 1 "), "{flight:?}");
+    let list = splay(&workspace, "replay a.rec --list", &[]).ended(0);
+    assert!(list.out.contains("datagram 10.0.0.2:20000 > 10.0.0.1:20000 "), "{list:?}");
+}
+
+#[test]
+fn a_colon_on_reliable_links_is_named() {
+    for (call, expected) in [
+        ("links:send(messages.me(), 'a')", "app.lua:2: call `send` with a dot, not a colon"),
+        ("links:broadcast(messages.nodes(), 'a')", "app.lua:2: call `broadcast` with a dot, not a colon"),
+        ("links.send(messages.nodes(), 'a')", "app.lua:2: bad argument #1 to 'send'"),
+    ] {
+        let workspace = Workspace::with(&format!(
+            "require 'splay.base' local messages = require 'splay.messages' local links = messages.reliable()\n\
+             events.run(function() {call} end)"
+        ));
+        let outcome = splay(&workspace, "sim app.lua -n 2 --for 1s", &[]).ended(1);
+        assert!(outcome.err.contains(expected), "{outcome:?}");
+    }
+}
+
+#[test]
+fn an_unknown_key_of_an_experiment_points_to_arguments() {
+    let workspace = Workspace::with(IDLE);
+    for (line, expected) in [
+        (
+            "fanout = [1, 2]",
+            "e.toml:2: unknown key `fanout`; if it's a parameter of the program, put it under [arguments]",
+        ),
+        ("list_sise = 3", "did you mean `list_size`?"),
+        ("warmup = '1s'", "did you mean `warm_up`?"),
+    ] {
+        workspace.write("e.toml", &format!("app = 'app.lua'\n{line}\n"));
+        let outcome = splay(&workspace, "experiment run e.toml", &[]).ended(4);
+        assert!(outcome.err.contains(expected), "{outcome:?}");
+    }
+}
+
+#[test]
+fn requiring_socket_sets_the_global() {
+    let workspace = Workspace::with(
+        "require 'socket.url' local before = rawget(_G, 'socket')\n\
+         local module = require 'socket' print(before, socket == module)",
+    );
+    for mode in ["--lua-states=shared", "--lua-states=separate", "--sandbox"] {
+        let outcome = splay(&workspace, "sim app.lua -n 2", &[mode]).ended(0);
+        assert_eq!(outcome.lines(), ["nil\ttrue"; 2], "{mode}");
+        assert!(!outcome.err.contains("warning"), "{outcome:?}");
+    }
+}
