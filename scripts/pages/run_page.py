@@ -87,7 +87,7 @@ local history = require("splay.check").history("<b>value</b>", "register")
 local function perform(result, ...)
   local operation = history:invoke(...)
   events.sleep(0.01)
-  operation:ok(result)
+  if result then operation:ok(result) else operation:ok() end
 end
 events.run(function()
   events.sleep(job.position / 2)
