@@ -23,7 +23,7 @@ const QUANTITIES = [
   ["messages per second", (row) => row.messages / row.length, count],
   ["bytes sent per second", (row) => row.bytes / row.length, size, (value) => (value < 1000 ? `${round(value)} B` : size(value))],
   ["remote calls per second", (row) => row.calls / row.length, count],
-  ["CPU time per second", (row) => row.cpu_seconds / row.length, (value) => `${count(value)} s`, (value) => `${round(value)} s`],
+  ["CPU time per second", (row) => 1000 * row.cpu_seconds / row.length, (value) => `${count(value)} ms`, (value) => `${round(value)} ms`],
 ];
 
 function svg(tag, attributes, ...children) {

@@ -4,7 +4,7 @@ import { download, follow, get, post, text } from "./api.js";
 import { charts } from "./charts.js";
 import { often } from "./jobs.js";
 import { overlay } from "./overlay.js";
-import { ago, clock, h, instanceCounts, isAtTimeLimit, jobState, shower, size, span, table, when, zone } from "./page.js";
+import { ago, clock, h, instanceCounts, isAtTimeLimit, jobState, reason, shower, size, span, table, when, zone } from "./page.js";
 
 /** Lines kept on the page; the whole log can be downloaded. */
 const MOST_LINES = 5000;
@@ -219,7 +219,7 @@ export async function job(page, id) {
     const [found, files] = await Promise.all([get("/jobs/{id}", { id }), get("/jobs/{id}/results", { id })]);
     if (page.signal.aborted) return;
     above([found, found.ended_at == null && Date.now()], () => [
-      h("div", { class: "row" }, h("h1", null, found.name || id), jobState(found), h("span", { class: "dim wide" }, found.why), actions(found, page)),
+      h("div", { class: "row" }, h("h1", null, found.name || id), jobState(found), h("span", { class: "dim wide" }, reason(found)), actions(found, page)),
       h("p", { class: found.failed > 0 ? "counts failed" : "counts" }, instanceCounts(found)),
       h("div", { class: "dim" }, `${id}, submitted by ${found.owner} on ${when(found.submitted_at)}, ${ago(found.submitted_at)}; seed ${found.seed}${found.private ? "; private" : ""}`),
       found.submission.exclusive && h("div", { class: "dim" }, "Exclusive: no other job runs on its machines."),

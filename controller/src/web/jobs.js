@@ -1,7 +1,7 @@
 // The list of jobs.
 
 import { get } from "./api.js";
-import { ago, h, instanceCounts, jobState, outcome, shower, span, table } from "./page.js";
+import { ago, h, instanceCounts, jobState, outcome, reason, shower, span, table } from "./page.js";
 
 /** Jobs on a page. */
 const SHOWN = 100;
@@ -25,7 +25,7 @@ function row(job) {
   return [
     h("a", { href: `#/jobs/${job.id}` }, job.name || job.id), jobState(job),
     h("span", { class: job.failed > 0 && "failed" }, instanceCounts(job)),
-    h("span", { class: "wrap" }, job.why), job.owner, ago(job.submitted_at), took,
+    h("span", { class: "wrap" }, reason(job)), job.owner, ago(job.submitted_at), took,
   ];
 }
 

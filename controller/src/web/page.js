@@ -59,6 +59,12 @@ export function instanceCounts(job) {
 }
 
 /**
+ * Why a job is in its state, unless that only repeats the counts of its instances.
+ * @param {JobSummary} job
+ */
+export const reason = (job) => (job.why.replace(":", ",") === instanceCounts(job) ? "" : job.why);
+
+/**
  * The class that colours a job's outcome. A job is only green if no instance has failed, and its checks leave no doubt.
  * @param {JobSummary} job
  */
