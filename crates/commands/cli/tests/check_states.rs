@@ -135,6 +135,8 @@ fn an_experiment_counts_the_states_and_averages_no_wrong_run() {
     counts.sort_unstable();
     assert_eq!(counts, ["0,0,2,0", "0,0,2,0", "0,2,0,0", "2,0,0,0"], "{table}");
     assert!(workspace.read("runs/experiments/e/runs.csv").contains("the verdict: violated: it wrong: why"));
+    let wrong = splay(&workspace, "experiment run e.toml --only right=false").ended(1);
+    assert!(wrong.err.contains("no run passed all of its checks"), "{wrong:#?}");
 }
 
 #[test]

@@ -163,7 +163,7 @@ fn a_submission_shows_how_far_it_is_and_is_left_or_killed_by_ctrl_c() {
     let jobs: serde_json::Value = serde_json::from_str(&jobs).expect("JSON");
     let states: Vec<&str> =
         jobs.as_array().expect("a list").iter().map(|job| job["state"].as_str().expect("a state")).collect();
-    assert_eq!(states, ["running", "running", "killed", "queued"]);
+    assert_eq!(states, ["running", "ended", "running", "killed", "queued"]);
 }
 
 #[test]
