@@ -101,7 +101,7 @@ fn fault_rules_can_be_repeated_or_separated_by_semicolons() {
     ] {
         assert_eq!(sim(faults).ended(0).out, expected.out, "{faults:?}");
     }
-    let code = sim(&["--faults", "at 1s call node 1 `print('a; at b')`"]).ended(0);
+    let code = sim(&["--faults", "at 1s call `print('a; at b')` on {1}"]).ended(0);
     assert!(code.lines().contains(&"a; at b"), "{code:?}");
 
     workspace.write("wrong.faults", "at 1s crahs node 1\n");

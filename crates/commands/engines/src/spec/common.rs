@@ -72,7 +72,7 @@ options!(
         #[arg(help_heading = "Faults", hide_short_help = true)]
         #[serde(rename = "grace_seconds", with = "json::seconds")]
         pub grace: Duration,
-        /// Choose the nodes of each list.
+        /// Choose each list's nodes.
         #[arg(long, value_name = "TYPE", default_value = "head")]
         #[arg(value_parser = EnumValueParser::<ListKind>::new().map(ListType::from))]
         #[arg(help_heading = "Instances")]

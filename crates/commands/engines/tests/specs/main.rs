@@ -56,7 +56,7 @@ const SIM: Samples = &[
     &["--duplicate=0.2"],
     &["--bandwidth=100kbps"],
     &["--tcp=linux", "--tcp=ideal", "--tcp=earlier"],
-    &["--port=99"],
+    &["--first-port=99"],
     &["--vary-addresses"],
     &["--lua-states=auto", "--lua-states=shared", "--lua-states=separate"],
     &["--garbage=50%"],
@@ -281,7 +281,7 @@ fn a_job_is_repeated_with_its_own_kind_of_time_limit_and_the_seed_that_it_drew()
         let first = collect_options(&JobTask { runs: Some("runs".into()), ..task.clone() }, b"").unwrap();
         let repeat = first.spec.command_line();
         let (repeated_flags, outputs) = repeat[3..].split_at(repeat.len() - 5);
-        assert_eq!(outputs, ["--wait", "--runs=runs"]);
+        assert_eq!(outputs, ["--wait", "--results=runs"]);
         let again = JobTask { flags: parse(repeated_flags).unwrap(), ..task.clone() };
         assert_eq!(again.flags.ends_at_limit(), task.flags.ends_at_limit(), "{repeat:?}");
         assert_eq!(collect_options(&again, b"").unwrap().submission, first.submission, "{repeat:?}");
