@@ -329,6 +329,7 @@ local function text_of(name) return has_address(name) and name.ip .. ":" .. name
 --- to increase hit rates", 1998.
 ---
 --- `dht.keepers({ "a", "b", "c", "d" }, "some key", 2)  --> { "d", "a" }`
+--- `dht.keepers({ "a", "b", "c", "d" }, { ip = "10.0.0.1", port = 20000 }, 1)  --> { "c" }`
 ---@generic T: string|number|splay.Node
 ---@param names T[] the candidates, as strings, numbers or nodes
 ---@param key string|number|splay.Node
