@@ -1,4 +1,4 @@
--- Node 1 stores a value. The others resend their requests, and node 1 doesn't filter out the copies.
+-- Node 1 stores a value. The others resend their requests, and node 1 doesn't filter the copies.
 require "splay.base"
 local messages, check = require "splay.messages", require "splay.check"
 local history, stored = check.history("store", "register"), nil
