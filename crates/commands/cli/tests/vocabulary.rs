@@ -176,6 +176,7 @@ fn an_unknown_key_of_an_experiment_points_to_arguments() {
             "e.toml:2: unknown key `fanout`; if it's a parameter of the program, put it under [arguments]",
         ),
         ("list_sise = 3", "did you mean `list_size`?"),
+        ("duration = '1s'", "did you mean `for`?"),
         ("warmup = '1s'", "did you mean `warm_up`?"),
     ] {
         workspace.write("e.toml", &format!("app = 'app.lua'\n{line}\n"));

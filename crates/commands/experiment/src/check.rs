@@ -230,15 +230,23 @@ fn check_unknown_keys(
     let is_unknown = |example: &&Example<'_>| {
         let (factor, level) = example.options[example.checked];
         let option = factor.option(example.engine);
-        option_word(example.engine, factor, level).is_some() && !known.iter().any(|name| option[2..] == *name)
+        let is_rejected = |word: String| {
+            let start = ["splay", example.engine.command(), "app.lua"].map(str::to_owned);
+            cli.parse(&[&start[..], &[word]].concat()).is_err()
+        };
+        !known.iter().any(|name| option[2..] == *name)
+            && option_word(example.engine, factor, level).is_some_and(is_rejected)
     };
     let Some(example) = examples.iter().find(is_unknown) else { return Ok(()) };
     let factor = example.factor();
     let options = cli.options_of(example.engine.command());
     let mut keys: Vec<String> = options.iter().map(|option| option.replace('-', "_")).collect();
     keys.retain(|key| !DECIDED.contains(&key.as_str()));
-    let similar = most_similar(&factor.name, keys.iter().map(String::as_str).chain(OWN_KEYS));
-    let similar = similar.or(["nodes", "n"].contains(&factor.name.as_str()).then_some("instances"));
+    let similar = match factor.name.as_str() {
+        "n" | "nodes" | "peers" | "processes" => Some("instances"),
+        "duration" | "time" | "time_limit" => Some("for"),
+        name => most_similar(name, keys.iter().map(String::as_str).chain(OWN_KEYS)),
+    };
     let hint = similar.map_or(String::new(), |key| format!(" (did you mean `{key}`?)"));
     let message = format!(
         "unknown key `{}`{hint}; if it's a parameter of the program, put it under [arguments]",
