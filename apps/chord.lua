@@ -33,23 +33,27 @@ function M.new(settings)
   local N = rpc.serve -- the variables and functions that other nodes reach
   N.predecessor, N.successors = nil, { n }
   local finger, next_finger = {}, 2
+  local finger_id = {} -- finger[i].id, so that a search needn't read every finger
   local stranger -- a possible successor from `check_ring`
   local last_successor, calm_rounds = nil, 0
 
   -- The node closest before id, among those that have answered the asking node.
   local function closest_preceding_node(id, silent)
     local best = n
-    for _, known in ipairs { N.successors, finger } do
-      for _, node in pairs(known) do
-        if between(node.id, best.id, id) and not nodes.find(silent, node) then best = node end
-      end
+    for _, node in ipairs(N.successors) do
+      if between(node.id, best.id, id) and not nodes.find(silent, node) then best = node end
+    end
+    for i, other in pairs(finger_id) do
+      local node = between(other, best.id, id) and finger[i]
+      if node and not nodes.find(silent, node) then best = node end
     end
     return best
   end
 
   -- One step of a lookup: the successor of id and true, or a node on the way to it.
   function N.step(id, silent)
-    local successor = nodes.without(N.successors, unpack(silent))[1] or n
+    local successors = silent[1] and nodes.without(N.successors, unpack(silent)) or N.successors
+    local successor = successors[1] or n
     if id == successor.id or between(id, n.id, successor.id) then return successor, true end
     return closest_preceding_node(id, silent)
   end
@@ -109,10 +113,10 @@ function M.new(settings)
     if not p.fingers then return end
     local i, node = next_finger, N.find_successor(start(next_finger))
     repeat -- the node is the finger of all starts up to it: it is kept once
-      finger[next_finger] = nil
+      finger[next_finger], finger_id[next_finger] = nil, nil
       next_finger = next_finger < m and next_finger + 1 or 2
     until next_finger == 2 or not node or not between(start(next_finger), n.id, node.id)
-    finger[i] = node
+    finger[i], finger_id[i] = node, node and node.id
     return next_finger > 2 -- further fingers follow
   end
 

@@ -101,22 +101,25 @@ function M.new(settings)
     probe = rpc.ping, recovered = update,
   }
 
+  local function add_live(known, bucket)
+    for i = 1, bucket and #bucket or 0 do
+      if not is_stale[bucket[i].id] then known[#known + 1] = bucket[i] end
+    end
+  end
+
   -- The bucket that an identifier belongs to has the closest contacts. The buckets after it follow,
   -- then each one before it.
   local function closest_known(id)
     local index, known = index_of(id), {}
-    local function add(bucket)
-      for _, contact in ipairs(bucket or {}) do
-        if not is_stale[contact.id] then known[#known + 1] = contact end
+    add_live(known, buckets[index])
+    if #known < p.k then
+      for i, bucket in pairs(buckets) do
+        if i > index then add_live(known, bucket) end
       end
-    end
-    add(buckets[index])
-    for i, bucket in pairs(#known < p.k and buckets or {}) do
-      if i > index then add(bucket) end
     end
     while #known < p.k and index > 0 do
       index = index - 1
-      add(buckets[index])
+      add_live(known, buckets[index])
     end
     return dht.closest(known, id, p.k)
   end
@@ -166,13 +169,14 @@ function M.new(settings)
     looked_up[index_of(id)] = misc.time()
 
     local function learn(contacts, from)
+      local before = #heard
       for _, contact in ipairs(contacts) do
         if not state[contact.id] then
           steps[contact.id] = steps[from.id] + 1
           state[contact.id], heard[#heard + 1] = "known", contact
         end
       end
-      heard = dht.closest(heard, id)
+      if #heard > before then heard = dht.closest(heard, id) end
     end
 
     local function next_to_ask()
@@ -270,7 +274,8 @@ function M.new(settings)
     local nearest = 0
     for index, bucket in pairs(buckets) do
       for _, contact in ipairs(bucket) do
-        if not is_stale[contact.id] then nearest = math.max(nearest, index) end
+        if index <= nearest then break end
+        if not is_stale[contact.id] then nearest = index end
       end
     end
     return nearest
