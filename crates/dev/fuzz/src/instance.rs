@@ -1,6 +1,7 @@
-//! Hands bytes to a function of `targets.lua`. One simulated instance takes all inputs, as a server does.
+//! Hands bytes to a function of `targets.lua`. One simulated instance takes all inputs, as a server does. A shared Lua state
+//! decodes familiar records in its own way, so there's an instance in each kind of state, and their results must agree.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,21 +12,22 @@ use splay_simulator::recording::Recorder;
 use splay_simulator::{Simulation, SimulationConfig};
 
 thread_local! {
-    /// It cannot close at the end of the thread, when the runtime's own variables are gone.
-    static SIMULATION: RefCell<ManuallyDrop<Simulation>> = RefCell::new(ManuallyDrop::new(start()));
-    static HAS_PASSED: Cell<bool> = const { Cell::new(false) };
+    /// They cannot close at the end of the thread, when the runtime's own variables are gone.
+    static SIMULATIONS: RefCell<ManuallyDrop<[Simulation; 2]>> = RefCell::new(ManuallyDrop::new([false, true].map(start)));
+    static RESULT: RefCell<Option<Vec<u8>>> = const { RefCell::new(None) };
 }
 
-fn start() -> Simulation {
+fn start(shares_lua_state: bool) -> Simulation {
     let program =
         Program::from_source("targets.lua", include_bytes!("targets.lua"), None).expect("it is Lua");
     let sink = |report| match report {
-        Report::Output { line, .. } if line == b"passed" => HAS_PASSED.set(true),
+        Report::Output { line, .. } if line.starts_with(b"passed") => RESULT.set(Some(line)),
         Report::ThreadDied { error, .. } if error.contains("targets.lua") => panic!("{error}"),
         Report::Ended { reason, .. } => panic!("the instance has ended: {reason:?}"),
         _ => {}
     };
-    let config = SimulationConfig { instances: 1, ..SimulationConfig::new(Arc::new(program)) };
+    let config =
+        SimulationConfig { instances: 1, shares_lua_state, ..SimulationConfig::new(Arc::new(program)) };
     let mut simulation = Simulation::new(config, Recorder::new(), sink).expect("a simulation");
     simulation.run(Duration::from_secs(1)).expect("it starts");
     simulation
@@ -33,10 +35,13 @@ fn start() -> Simulation {
 
 pub fn feed(target: &str, bytes: &[u8]) {
     let call = format!("feed_the_decoder('{target}', '{}')", bytes.escape_ascii());
-    SIMULATION.with_borrow_mut(|simulation| {
-        simulation.worker().call(1, &call);
-        let end = simulation.now() + Duration::from_secs(1);
-        simulation.run(end).expect("it runs");
+    let [separate, shared] = SIMULATIONS.with_borrow_mut(|simulations| {
+        simulations.each_mut().map(|simulation| {
+            simulation.worker().call(1, &call);
+            let end = simulation.now() + Duration::from_secs(1);
+            simulation.run(end).expect("it runs");
+            RESULT.take().unwrap_or_else(|| panic!("{call} does not return")).escape_ascii().to_string()
+        })
     });
-    assert!(HAS_PASSED.take(), "{call} does not return");
+    assert_eq!(shared, separate, "{call} depends on the kind of Lua state");
 }

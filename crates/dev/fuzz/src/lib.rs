@@ -31,7 +31,11 @@ pub const TARGETS: [Target; 7] = [
     Target {
         name: "benc",
         feed: |bytes| instance::feed("benc", bytes),
-        examples: &[b"d1:ali1ei-2.5etfe1:bdi7e0:ee"],
+        examples: &[
+            b"d1:ali1ei-2.5etfe1:bdi7e0:ee",
+            b"ld3:agei1e2:ip8:10.0.0.14:porti9eed3:agei2e2:ip8:10.0.0.24:porti9eee",
+            b"ld1:ai1e1:b0:1:ai2eed1:ai3e1:b0:1:ai4eee",
+        ],
     },
     Target {
         name: "json",
@@ -97,6 +101,37 @@ mod tests {
                     (target.feed)(&bytes);
                 }
             }
+        }
+    }
+
+    /// The names repeat, collide and straddle the limits of a template. Many more shapes occur than a state remembers.
+    #[test]
+    fn generated_records_decode_alike_in_both_kinds_of_state() {
+        const KEYS: [&str; 12] = [
+            "1:a",
+            "2:a\0",
+            "2:id",
+            "2:ip",
+            "4:port",
+            "3:age",
+            "7:seventy",
+            "8:seventy!",
+            "0:",
+            "1:1",
+            "i1e",
+            "6:visits",
+        ];
+        const VALUES: [&str; 10] =
+            ["i0e", "i-7e", "i2.5e", "i4503599627370497e", "0:", "1:e", "8:10.0.0.1", "t", "le", "d1:ai1ee"];
+        let mut random = SplitMix64::new(2);
+        let mut below = |bound: usize| random.next_u64() as usize % bound;
+        for _ in 0..1500 {
+            let keys: Vec<&str> = (0..below(6)).map(|_| KEYS[below(KEYS.len())]).collect();
+            let mut record = || {
+                keys.iter().fold("d".to_owned(), |text, key| text + key + VALUES[below(VALUES.len())]) + "e"
+            };
+            let list = format!("l{}{}{}e", record(), record(), record());
+            super::instance::feed("benc", list.as_bytes());
         }
     }
 }

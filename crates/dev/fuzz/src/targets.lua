@@ -6,7 +6,7 @@ local events, socket = require "splay.events", require "splay.socket"
 local rpc, rpcq, urpc = require "splay.rpc", require "splay.rpcq", require "splay.urpc"
 
 local IP, PORT, RPCQ_PORT, LIAR_PORT = job.me.ip, job.me.port, 30001, 30002
-local datagrams, print = assert(socket.udp()), print
+local datagrams, print, collectgarbage = assert(socket.udp()), print, collectgarbage
 local targets = {}
 local answer, received
 
@@ -29,7 +29,22 @@ local function round_trip(codec, bytes)
   if is_encoded then assert(contains(codec.decode(encoded), value), "the value has changed") end
 end
 
-function targets.benc(bytes) round_trip(benc, bytes) end
+-- Spells out a value in the order of `pairs`. Each table first gets one more key, which reveals
+-- where its free slots were, and whether it was used before.
+local function describe(value)
+  if type(value) ~= "table" then return ("%s %q"):format(type(value), tostring(value)) end
+  local text = "{"
+  value.visits = (tonumber(value.visits) or 0) + 1
+  for key, field in pairs(value) do text = text .. describe(key) .. "=" .. describe(field) end
+  return text .. "}"
+end
+
+function targets.benc(bytes)
+  round_trip(benc, bytes)
+  local is_valid, value = pcall(benc.decode, bytes)
+  collectgarbage "step"
+  return is_valid and describe(value) or value
+end
 
 function targets.json(bytes) round_trip(json, bytes) end
 
@@ -76,8 +91,8 @@ local function replace_globals()
   globals.t = { a = { 1 } }
   function globals.echo(...) return ... end
   function globals.feed_the_decoder(target, bytes)
-    targets[target](bytes)
-    print "passed"
+    local result = targets[target](bytes) or ""
+    print("passed " .. result:gsub("%c", " "))
   end
 end
 

@@ -284,7 +284,7 @@ native! {
     /// `wake(seconds) -> time, latest`: runs a pass after that time, if the program has not ended. Up to `latest` it is on time.
     fn wake(cx, stack) {
         let time = deadline(cx, seconds(stack, 1)?);
-        cx.run_at(time, false, Box::new(|_| ()));
+        cx.call_at(time, |_| ());
         stack.push_number(time.as_secs_f64());
         let is_always_on_time = cx.keeps(OldBehaviour::PunctualCheckTimers);
         stack.push_number(if is_always_on_time { f64::INFINITY } else { (time + TIMER_SLACK).as_secs_f64() });

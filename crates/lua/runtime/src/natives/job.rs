@@ -171,7 +171,7 @@ impl Instance {
         let called = cx.run_native(|| Box::new(end), |stack| push_on_stop(cx, stack).then_some(0)).is_some()
             || cx.linger(EndReason::Stopped, Some(grace));
         if called {
-            cx.run_at(now + grace, false, Box::new(stop));
+            cx.run_at(now + grace, Box::new(stop));
         } else if cx.is_charged.get() {
             stop(cx);
         }

@@ -38,6 +38,7 @@ pub const OUTSIDE_THREAD: &str = "attempt to yield across metamethod/C-call boun
 pub(super) enum TimerTarget {
     Thread(ThreadId),
     Native(u32),
+    Function(fn(&Ctx)),
     Periodic(Periodic),
 }
 
@@ -114,7 +115,7 @@ pub struct Ctx {
     pub(super) clock: Cell<Duration>,
     /// Requests, servers and timers that keep the program alive.
     pub(super) activities: Cell<u32>,
-    /// Native timers that do not keep the program alive.
+    /// The number of native timers. They don't keep the program alive.
     pub(super) idle_natives: Cell<u32>,
     /// Registry references of its loaded modules, and of the table in which library functions keep values; 0: not made yet.
     pub(super) modules: Cell<i32>,
@@ -346,15 +347,20 @@ impl Ctx {
         }
     }
 
-    /// Runs `action` at `deadline`. `keeps_alive`: the program does not end before that.
-    pub fn run_at(&self, deadline: Duration, keeps_alive: bool, action: DeferredAction) {
-        let slot = self.tasks().native_timers.borrow_mut().insert((action, keeps_alive)) as u32;
-        if keeps_alive {
-            self.begin_activity();
-        } else {
-            self.idle_natives.set(self.idle_natives.get() + 1);
-        }
-        self.timers.borrow_mut().add(deadline, TimerTarget::Native(slot));
+    /// Runs `action` at `deadline`, unless the program has ended by then.
+    pub fn run_at(&self, deadline: Duration, action: DeferredAction) {
+        let slot = self.tasks().native_timers.borrow_mut().insert(action) as u32;
+        self.add_native_timer(deadline, TimerTarget::Native(slot));
+    }
+
+    /// Like [`Ctx::run_at`], for a function without state. It needs no memory besides the timer.
+    pub(crate) fn call_at(&self, deadline: Duration, function: fn(&Ctx)) {
+        self.add_native_timer(deadline, TimerTarget::Function(function));
+    }
+
+    fn add_native_timer(&self, deadline: Duration, target: TimerTarget) {
+        self.idle_natives.set(self.idle_natives.get() + 1);
+        self.timers.borrow_mut().add(deadline, target);
     }
 
     /// Runs `action` after each pass of the scheduler.

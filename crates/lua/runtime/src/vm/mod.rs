@@ -48,10 +48,10 @@ pub use running::watchdog::{
     ActivitySnapshot, Halt, Interrupter, SliceWatch, Watchdog, WorkerActivity, WorkerLoad,
 };
 pub use setup::Setup;
-pub(crate) use sharing::long_strings;
 pub(crate) use sharing::lua_state::InstanceCell;
 pub use sharing::shared::{SharedState, Tuning};
 pub(crate) use sharing::shared::{
     compiles_automatically, keep_interpreter, own_modules, push_ipv4, push_text,
 };
 pub(crate) use sharing::standard_globals::preloaded;
+pub(crate) use sharing::{long_strings, record_shapes};

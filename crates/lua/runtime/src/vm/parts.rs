@@ -38,7 +38,7 @@ pub(crate) struct Tasks {
     pub(super) fresh: RefCell<VecDeque<ThreadId>>,
     pub(super) yielded: RefCell<Vec<ThreadId>>,
     pub(super) deferred: RefCell<VecDeque<DeferredAction>>,
-    pub(super) native_timers: RefCell<slab::Slab<(DeferredAction, bool)>>,
+    pub(super) native_timers: RefCell<slab::Slab<DeferredAction>>,
     pub(super) watched: RefCell<WatchedSockets>,
     /// State of native modules, by type.
     pub(super) extensions: RefCell<SmallVec<[(TypeId, Rc<dyn Any>); 2]>>,

@@ -9,6 +9,7 @@ pub(super) mod library_tables;
 pub(super) mod loans;
 pub(crate) mod long_strings;
 pub(super) mod lua_state;
+pub(crate) mod record_shapes;
 pub(super) mod shared;
 pub(super) mod standard_globals;
 pub(super) mod string_cache;

@@ -8,6 +8,7 @@ pub enum Trigger {
     Datagram,
     Call,
     Reply,
+    /// An acknowledgement or a ping, neither of which runs Lua code.
     Acknowledgement,
 }
 
@@ -16,8 +17,8 @@ impl Trigger {
     #[inline]
     pub fn of_datagram(bytes: &[u8]) -> Trigger {
         match bytes.first_chunk() {
-            Some(b"d4:free") => Trigger::Acknowledgement,
-            Some(b"d4:call") if bytes.ends_with(b"5:replyte") => Trigger::Reply,
+            Some(b"d4:free" | [b'd', b'3', b':', b'k', b'e', b'y', _]) => Trigger::Acknowledgement,
+            Some(b"d4:call" | b"d4:type") if bytes.ends_with(b"5:replyte") => Trigger::Reply,
             Some(b"d4:call") => Trigger::Call,
             _ => Trigger::Datagram,
         }

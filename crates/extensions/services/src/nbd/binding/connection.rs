@@ -311,7 +311,7 @@ impl Connection {
 impl SocketHandler for Connection {
     /// The driver reports readable bytes continuously, which saves an attempt to receive after each request.
     /// If no thread waits, because a callback does something else, one report is enough.
-    fn ready(&self, cx: &Ctx, _: SocketId, _: bool, writable: bool) {
+    fn ready(self: Rc<Self>, cx: &Ctx, _: SocketId, _: bool, writable: bool) {
         if writable && !self.session.borrow().unsent().is_empty() {
             self.flush(cx);
         }

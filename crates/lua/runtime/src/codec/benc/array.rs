@@ -44,10 +44,10 @@ pub(super) struct Field<'a> {
 
 /// Orders texts as far as their first eight bytes reach.
 pub(super) fn rank(text: &[u8]) -> u64 {
-    let mut prefix = [0; 8];
-    let shared = text.len().min(8);
-    prefix[..shared].copy_from_slice(&text[..shared]);
-    u64::from_be_bytes(prefix)
+    match text.first_chunk() {
+        Some(prefix) => u64::from_be_bytes(*prefix),
+        None => text.iter().enumerate().fold(0, |rank, (at, byte)| rank | u64::from(*byte) << (56 - 8 * at)),
+    }
 }
 
 /// Most fields of a table that [`fields`] reads.

@@ -6,7 +6,7 @@ use mlua::ffi::{self, lua_State};
 
 use super::array::fill;
 use super::reader::Cursor;
-use super::{DecodeError, MAX_DEPTH, MAX_VALUES};
+use super::{DecodeError, MAX_DEPTH, MAX_VALUES, record};
 use crate::vm::raw::node_value;
 use crate::vm::{Stack, push_text};
 
@@ -162,7 +162,12 @@ unsafe fn value(l: *mut lua_State, cursor: &mut Cursor, depth: usize) -> Result<
                     return Ok(());
                 }
                 cursor.offset += 1;
-                return if open == b'l' { list(l, cursor, depth) } else { dictionary(l, cursor, depth) };
+                if open == b'l' {
+                    return list(l, cursor, depth);
+                }
+                if !record::push_familiar(Stack::from_raw(l), cursor) {
+                    return dictionary(l, cursor, depth);
+                }
             }
             byte @ (b't' | b'f') => {
                 ffi::lua_pushboolean(l, c_int::from(byte == b't'));

@@ -1,6 +1,7 @@
 //! Lua values to bencode. Reads the Lua stack without creating anything in the Lua heap.
 
 use std::io::Write;
+use std::net::IpAddr;
 
 use mlua::ffi::{self, lua_State};
 use std::os::raw::c_int;
@@ -8,7 +9,9 @@ use std::os::raw::c_int;
 use super::array::{Field, elements, fields, rank};
 use super::reader::Cursor;
 use super::{EncodeError, MAX_DEPTH, TableCache};
+use crate::text::ipv4;
 use crate::vm::raw::layout::{Slot, Table};
+use crate::vm::raw::prefetch::fetch_records;
 use crate::vm::{LuaType, Stack};
 
 /// Appends the value at `index` to `out`; on error `out` and the stack are as before.
@@ -85,12 +88,31 @@ unsafe fn guarded(
 }
 
 /// Appends a string.
+#[inline]
 pub fn write_string(out: &mut Vec<u8>, text: &[u8]) {
-    // With room for what follows, or the next byte would move a long text.
-    out.reserve(text.len() + 64);
-    out.extend_from_slice(itoa::Buffer::new().format(text.len()).as_bytes());
-    out.push(b':');
+    match text.len() {
+        length @ 0..10 => out.extend_from_slice(&[b'0' + length as u8, b':']),
+        length @ 10..100 => {
+            out.extend_from_slice(&[b'0' + (length / 10) as u8, b'0' + (length % 10) as u8, b':'])
+        }
+        length => write_long_length(out, length),
+    }
     out.extend_from_slice(text);
+}
+
+#[inline(never)]
+fn write_long_length(out: &mut Vec<u8>, length: usize) {
+    // With room for what follows the text, or the next byte would move it.
+    out.reserve(length + 64);
+    out.extend_from_slice(itoa::Buffer::new().format(length).as_bytes());
+    out.push(b':');
+}
+
+fn write_ip(out: &mut Vec<u8>, ip: IpAddr) {
+    let IpAddr::V4(ip) = ip else { return write_string(out, ip.to_string().as_bytes()) };
+    let mut text = [0; ipv4::MAX_BYTES + 1];
+    let length = ipv4::write(&mut text, ip);
+    write_string(out, &text[..length]);
 }
 
 /// Appends an integer.
@@ -175,7 +197,7 @@ impl Encoder<'_> {
             LuaType::Userdata | LuaType::LightUserdata => {
                 let address = stack.node(index).ok_or(EncodeError::Unsupported("userdata"))?;
                 self.out.extend_from_slice(super::node::BEGINNING);
-                write_string(self.out, address.ip().to_string().as_bytes());
+                write_ip(self.out, address.ip());
                 self.out.extend_from_slice(b"4:port");
                 write_integer(self.out, address.port().into());
                 self.out.push(b'e');
@@ -255,6 +277,8 @@ impl Encoder<'_> {
     /// # Safety
     /// As [`Encoder::simple_table`].
     unsafe fn list(&mut self, elements: &[Slot], depth: usize) -> Result<(), EncodeError> {
+        // SAFETY: as the caller promised.
+        unsafe { fetch_records(elements) };
         self.out.push(b'l');
         for slot in elements {
             // SAFETY: as the caller promised.

@@ -21,6 +21,7 @@ mod decode;
 mod encode;
 mod node;
 mod reader;
+mod record;
 #[cfg(test)]
 mod tests;
 

@@ -7,16 +7,20 @@ const WORDS: usize = 4;
 /// Hexadecimal digits of a word.
 const DIGITS: usize = 16;
 
-/// Value of each byte as a lowercase hexadecimal digit; 255 for others.
-const VALUES: [u8; 256] = {
-    let mut values = [255; 256];
-    let mut value = 0;
-    while value < 16 {
-        values[b"0123456789abcdef"[value] as usize] = value as u8;
-        value += 1;
-    }
-    values
-};
+/// Parses eight lowercase hexadecimal digits at once, with one byte of a word for each.
+#[inline]
+fn eight_digits(text: [u8; 8]) -> Option<u64> {
+    const EACH_BYTE: u64 = 0x0101_0101_0101_0101;
+    let bytes = u64::from_be_bytes(text);
+    // A digit's low four bits are its value. A letter has bit 6 set, and is worth 9 more.
+    let values = ((bytes & (15 * EACH_BYTE)) + 9 * (bytes >> 6 & EACH_BYTE)) & (15 * EACH_BYTE);
+    // The text is valid if spelling out the values reproduces it.
+    let is_letter = (values + 6 * EACH_BYTE) >> 4 & EACH_BYTE;
+    let spelled = values + u64::from(b'0') * EACH_BYTE + u64::from(b'a' - b'0' - 10) * is_letter;
+    let pairs = (values | values >> 4) & 0x00ff_00ff_00ff_00ff;
+    let fours = (pairs | pairs >> 8) & 0x0000_ffff_0000_ffff;
+    (spelled == bytes).then_some((fours | fours >> 16) & 0xffff_ffff)
+}
 
 /// An identifier, or a distance between two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,17 +33,10 @@ impl Id {
             return None;
         }
         let mut words = [0; WORDS];
-        for (word, part) in words.iter_mut().zip(text.chunks(DIGITS)) {
-            let (mut number, mut all) = (0, 0);
-            for byte in part {
-                let value = VALUES[usize::from(*byte)];
-                all |= value;
-                number = number << 4 | u64::from(value & 15);
-            }
-            if all > 15 {
-                return None;
-            }
-            *word = number << (4 * (DIGITS - part.len()));
+        let (groups, rest) = text.as_chunks::<8>();
+        let last = (!rest.is_empty()).then(|| array::from_fn(|at| rest.get(at).copied().unwrap_or(b'0')));
+        for (index, group) in groups.iter().copied().chain(last).enumerate() {
+            words[index / 2] |= eight_digits(group)? << (32 - 32 * (index % 2));
         }
         Some(Id(words))
     }
@@ -78,5 +75,24 @@ impl Id {
     /// How far it is to `other` on the ring, the shorter way around.
     pub(super) fn ring_distance(self, other: Id) -> Id {
         self.distance(other).min(other.distance(self))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::eight_digits;
+
+    #[test]
+    fn every_byte_at_every_place_is_read_as_the_standard_library_reads_it() {
+        for others in [*b"00000000", *b"ffffffff", *b"9a0f3c71"] {
+            for (place, byte) in (0..8).flat_map(|place| (0..=u8::MAX).map(move |byte| (place, byte))) {
+                let mut text = others;
+                text[place] = byte;
+                let is_digit = matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+                let expected =
+                    is_digit.then(|| u64::from_str_radix(str::from_utf8(&text).unwrap(), 16).unwrap());
+                assert_eq!(eight_digits(text), expected, "{}", text.escape_ascii());
+            }
+        }
     }
 }

@@ -17,6 +17,7 @@ use sha1::{Digest as _, Sha1};
 
 use super::function_table;
 use crate::native;
+use crate::vm::raw::prefetch::fetch_records;
 use crate::vm::{LuaType, NativeError, NativeModule, NativeResult, Return, Stack};
 
 /// The module.
@@ -110,6 +111,10 @@ fn find_closest(stack: Stack) -> Option<Vec<i32>> {
     let length = stack.raw_len(1) as i32;
     let mut far = Vec::with_capacity(length as usize);
     stack.set_top(4);
+    // SAFETY: the stack keeps the list alive.
+    unsafe {
+        fetch_records((*stack.slot(1)?.table()?).array_part().get(1..=length as usize).unwrap_or_default())
+    };
     stack.push_str("id");
     for index in 1..=length {
         stack.raw_get_index(1, index);

@@ -140,7 +140,7 @@ pub trait Carrier: 'static {
         None
     }
     /// The call is over for its caller.
-    fn forget(&self, cx: &Ctx, outgoing: &Outgoing);
+    fn forget(self: &Rc<Self>, cx: &Ctx, outgoing: &Outgoing);
 }
 
 enum Stage {

@@ -107,7 +107,7 @@ fn connect_result(cx: &Ctx, socket: SocketId) -> Result<(), String> {
 }
 
 impl SocketHandler for Caller {
-    fn ready(&self, cx: &Ctx, socket: SocketId, readable: bool, writable: bool) {
+    fn ready(self: Rc<Self>, cx: &Ctx, socket: SocketId, readable: bool, writable: bool) {
         if writable
             && !self.out.borrow().is_empty()
             && let Err(error) = connect_result(cx, socket)
@@ -205,7 +205,7 @@ impl Carrier for Rpc {
         cx.watch_handler(socket, WatchMode::Edge, caller).map_err(|error| link::text(&error))
     }
 
-    fn forget(&self, cx: &Ctx, outgoing: &Outgoing) {
+    fn forget(self: &Rc<Self>, cx: &Ctx, outgoing: &Outgoing) {
         if let Some(caller) = self.calls.borrow_mut().remove(&outgoing.number) {
             link::close(cx, Transport::Tcp, caller.socket);
         }

@@ -49,7 +49,7 @@ struct Connection {
 }
 
 impl SocketHandler for Server {
-    fn ready(&self, cx: &Ctx, socket: SocketId, _readable: bool, _writable: bool) {
+    fn ready(self: Rc<Self>, cx: &Ctx, socket: SocketId, _readable: bool, _writable: bool) {
         for n in 0..ACCEPT_BURST {
             if n == 1 && !self.burst.try_more() {
                 return;
@@ -230,7 +230,7 @@ impl Connection {
 }
 
 impl SocketHandler for Connection {
-    fn ready(&self, cx: &Ctx, _socket: SocketId, readable: bool, writable: bool) {
+    fn ready(self: Rc<Self>, cx: &Ctx, _socket: SocketId, readable: bool, writable: bool) {
         let me =
             self.server.upgrade().and_then(|server| server.connections.borrow().get(&self.socket).cloned());
         let Some(me) = me else { return };

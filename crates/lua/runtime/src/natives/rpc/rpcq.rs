@@ -311,7 +311,7 @@ impl Peer {
             peer.reconnect_planned.set(false);
             let _ = peer.pump(cx, &cx.extension::<Rpcq>());
         };
-        cx.run_at(at, false, Box::new(action));
+        cx.run_at(at, Box::new(action));
     }
 
     fn clean_later(&self, cx: &Ctx, rpcq: &Rpcq) {
@@ -334,7 +334,7 @@ impl Peer {
             }
         };
         let at = self.used.get().max(cx.now().saturating_sub(keep)) + keep;
-        cx.run_at(at.max(cx.now() + Duration::from_millis(10)), false, Box::new(action));
+        cx.run_at(at.max(cx.now() + Duration::from_millis(10)), Box::new(action));
     }
 
     fn answered(&self, cx: &Ctx, frame: &[u8]) {
@@ -373,7 +373,7 @@ fn read_reply(frame: &[u8]) -> Option<(u64, Option<&[u8]>, Option<&[u8]>)> {
 }
 
 impl SocketHandler for Peer {
-    fn ready(&self, cx: &Ctx, socket: SocketId, readable: bool, writable: bool) {
+    fn ready(self: Rc<Self>, cx: &Ctx, socket: SocketId, readable: bool, writable: bool) {
         if self.socket.get() != Some(socket) {
             return;
         }
@@ -473,7 +473,7 @@ impl Carrier for Rpcq {
         peer.pump(cx, &self)
     }
 
-    fn forget(&self, _cx: &Ctx, outgoing: &Outgoing) {
+    fn forget(self: &Rc<Self>, _cx: &Ctx, outgoing: &Outgoing) {
         let peer = outgoing.to.and_then(|to| self.peers.borrow().get(&to).cloned());
         if let Some(peer) = peer
             && let Some(call) = peer.calls.borrow_mut().remove(&outgoing.number)

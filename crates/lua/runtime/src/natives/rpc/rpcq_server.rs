@@ -126,7 +126,7 @@ impl Server {
 }
 
 impl SocketHandler for Server {
-    fn ready(&self, cx: &Ctx, socket: SocketId, _readable: bool, _writable: bool) {
+    fn ready(self: Rc<Self>, cx: &Ctx, socket: SocketId, _readable: bool, _writable: bool) {
         for n in 0..ACCEPT_BURST {
             if n == 1 && !self.burst.try_more() {
                 return;
@@ -177,7 +177,6 @@ impl Connection {
         let keep = Rc::downgrade(&server);
         cx.run_at(
             cx.now() + SESSION_KEPT,
-            false,
             Box::new(move |_| {
                 let Some(server) = keep.upgrade() else { return };
                 let mut sessions = server.sessions.borrow_mut();
@@ -324,7 +323,7 @@ impl Connection {
 }
 
 impl SocketHandler for Connection {
-    fn ready(&self, cx: &Ctx, socket: SocketId, readable: bool, writable: bool) {
+    fn ready(self: Rc<Self>, cx: &Ctx, socket: SocketId, readable: bool, writable: bool) {
         if writable {
             self.flush(cx);
         }

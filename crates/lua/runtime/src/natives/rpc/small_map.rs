@@ -5,7 +5,7 @@ use std::hash::Hash;
 
 use rustc_hash::FxHashMap;
 
-use crate::vm::raw::prefetch::fetch;
+use crate::vm::raw::prefetch::{fetch, fetch_unaligned};
 
 /// Up to this size in bytes, a search is faster than hashing.
 const MAX_LIST_BYTES: usize = 512;
@@ -69,9 +69,17 @@ impl<K: Copy + Eq + Hash, V> SmallMap<K, V> {
 
     pub fn prefetch(&self) {
         if let SmallMap::List(list) = self {
-            // An empty list gets its next entry at the same place.
-            crate::vm::raw::prefetch::fetch_bytes(list.as_ptr().addr(), list.capacity().min(1));
             fetch(&list[..]);
+            self.prefetch_next_entry();
+        }
+    }
+
+    /// Fetches the place that [`SmallMap::add`] writes to.
+    pub fn prefetch_next_entry(&self) {
+        if let SmallMap::List(list) = self
+            && list.len() < list.capacity()
+        {
+            fetch_unaligned(list.as_ptr_range().end.addr(), size_of::<(K, V)>());
         }
     }
 }

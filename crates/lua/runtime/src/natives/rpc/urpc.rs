@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
-use splay_drivers::driver::{SocketId, SocketOption, Transport, WatchMode};
+use splay_drivers::driver::{SocketId, SocketOption, Transport, Trigger, WatchMode};
 use splay_model::seed::SplitMix64;
 use splay_report::CallProgress;
 use splay_scheduler::threads::ThreadId;
@@ -128,20 +128,29 @@ impl Unacknowledged {
 }
 
 impl SocketHandler for Urpc {
-    fn ready(&self, cx: &Ctx, socket: SocketId, readable: bool, _writable: bool) {
+    fn ready(self: Rc<Self>, cx: &Ctx, socket: SocketId, readable: bool, _writable: bool) {
         if readable {
-            cx.extension::<Urpc>().receive(cx, socket);
+            self.receive(cx, socket);
         }
     }
 
-    fn prefetch(&self) {
+    fn prefetch(&self, trigger: Trigger) {
+        match trigger {
+            Trigger::Acknowledgement => return self.received.prefetch_answers(),
+            Trigger::Call => self.received.prefetch(),
+            Trigger::Timer | Trigger::Reply => self.waiting.borrow().prefetch(),
+            Trigger::Datagram => {
+                self.received.prefetch();
+                self.waiting.borrow().prefetch();
+            }
+        }
         self.common.prefetch();
-        self.waiting.borrow().prefetch();
-        self.received.prefetch();
     }
 
-    fn prefetch_further(&self) {
-        self.common.prefetch_settings();
+    fn prefetch_further(&self, trigger: Trigger) {
+        if trigger != Trigger::Acknowledgement {
+            self.common.prefetch_settings();
+        }
     }
 }
 
@@ -357,7 +366,7 @@ impl Urpc {
                 only.into_iter().for_each(|(to, number)| urpc.acknowledge(cx, to, &[number]));
                 several.into_iter().for_each(|(to, batch)| urpc.acknowledge(cx, to, &batch));
             };
-            cx.run_at(cx.pass_start() + ACKNOWLEDGE_DELAY, false, Box::new(action));
+            cx.call_at(cx.pass_start() + ACKNOWLEDGE_DELAY, action);
         }
     }
 
@@ -462,7 +471,7 @@ impl Carrier for Urpc {
         self.last_progress(cx, outgoing)
     }
 
-    fn forget(&self, cx: &Ctx, outgoing: &Outgoing) {
+    fn forget(self: &Rc<Self>, cx: &Ctx, outgoing: &Outgoing) {
         let unanswered = self.waiting.borrow_mut().remove(outgoing.number);
         if let Some(waiting) = unanswered {
             self.cancel_transfer(cx, outgoing);
@@ -470,8 +479,7 @@ impl Carrier for Urpc {
         } else if let Some(to) = outgoing.to
             && outgoing.style != Style::Ping
         {
-            let urpc = cx.extension::<Urpc>();
-            urpc.acknowledge_later(cx, to, outgoing.number);
+            self.acknowledge_later(cx, to, outgoing.number);
         }
     }
 }

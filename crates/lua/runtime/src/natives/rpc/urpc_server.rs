@@ -93,6 +93,13 @@ impl ReceivedCalls {
         }
     }
 
+    /// Fetches what an acknowledgement changes.
+    pub(super) fn prefetch_answers(&self) {
+        self.calls.borrow().prefetch();
+        self.acknowledged.borrow().young.prefetch_next_entry();
+    }
+
+    /// Fetches what a new call reads.
     pub(super) fn prefetch(&self) {
         self.calls.borrow().prefetch();
         self.acknowledged.borrow().young.prefetch();

@@ -91,7 +91,7 @@ fn with_sender<T>(cx: &Ctx, event: impl FnOnce(&mut Sender, Nanos) -> T) -> T {
                 with_sender(cx, Sender::on_timer);
             }
         };
-        cx.run_at(Duration::from_nanos(due), false, Box::new(ring));
+        cx.run_at(Duration::from_nanos(due), Box::new(ring));
     }
     result
 }

@@ -100,7 +100,9 @@ impl Ctx {
                     let waits = threads.get(id).is_some_and(|thread| thread.timer == timer);
                     waits.then(|| (at, timer, format!("resumes {}", name_of(id))))
                 }
-                TimerTarget::Native(_) => Some((at, timer, "work of a library".to_owned())),
+                TimerTarget::Native(_) | TimerTarget::Function(_) => {
+                    Some((at, timer, "work of a library".to_owned()))
+                }
                 TimerTarget::Periodic(periodic) => {
                     let main = self.main_stack();
                     // SAFETY: the registry keeps the function while it has a timer.

@@ -31,6 +31,11 @@ const PARTIAL_VIEW_BYTES: usize = 216;
 /// Code uses only a part of larger tables.
 const MAX_ENTRIES: usize = 33;
 
+/// The processor overlaps the waits for fewer records by itself.
+const MIN_RECORDS: usize = 3;
+/// An address, a port, and an identifier or an age.
+const RECORD_FIELDS: usize = 4;
+
 /// Objects for each instance of a batch, on average.
 const MAX_OBJECTS: usize = 96;
 
@@ -51,6 +56,27 @@ pub fn fetch_bytes(address: usize, bytes: usize) {
 #[inline(always)]
 pub fn fetch<T: ?Sized>(value: &T) {
     fetch_unaligned((&raw const *value).addr(), size_of_val(value));
+}
+
+/// Fetches a list of small records with their strings, such as a view that is about to be sent or sorted. It goes one level at a
+/// time, so it waits for memory three times in all, rather than three times for each record.
+///
+/// # Safety
+/// The elements are alive.
+#[inline]
+pub(crate) unsafe fn fetch_records(elements: &[Slot]) {
+    if elements.len() < MIN_RECORDS || elements[1].table().is_none() {
+        return;
+    }
+    let records = || elements.iter().take(MAX_ENTRIES).filter_map(|slot| slot.table());
+    // SAFETY: as the caller promised.
+    let fields =
+        || records().map(|record| unsafe { (*record).nodes() }).filter(|nodes| nodes.len() <= RECORD_FIELDS);
+    records().for_each(|record| fetch_unaligned(record.addr(), size_of::<Table>()));
+    fields().for_each(fetch);
+    for field in fields().flatten().filter(|field| field.value.is_string()) {
+        fetch_unaligned(field.value.address(), LINE_BYTES);
+    }
 }
 
 /// How far the prefetcher follows the values of a table.
@@ -82,9 +108,9 @@ enum Resumed {
 enum Lead {
     Context(*const Ctx, Trigger),
     Timers(*const Ctx),
-    Tasks(*const Tasks, Resumed),
-    Handler(*const Tasks),
-    Threads(*const Tasks, Resumed),
+    Tasks(*const Tasks, Resumed, Trigger),
+    Handler(*const Tasks, Trigger),
+    Threads(*const Tasks, Resumed, Trigger),
     Coroutine(Coroutine),
     Stack(Coroutine),
     Table(*const Table, Reach),
@@ -125,32 +151,13 @@ impl Prefetcher {
             match lead {
                 Lead::Context(cx, trigger) => self.context(&*cx, trigger),
                 Lead::Timers(cx) => self.timer(&*cx),
-                Lead::Handler(tasks) => (*tasks)
-                    .watched
-                    .borrow()
-                    .first_handler()
-                    .into_iter()
-                    .for_each(|handler| handler.prefetch_further()),
-                Lead::Tasks(tasks, thread) => {
-                    if !matches!(thread, Resumed::Nothing) {
-                        fetch((*tasks).threads.borrow().first_slots(THREADS));
+                Lead::Tasks(tasks, resumed, trigger) => self.parts(&*tasks, resumed, trigger),
+                Lead::Threads(tasks, resumed, trigger) => self.threads(&*tasks, resumed, trigger),
+                Lead::Handler(tasks, trigger) => {
+                    if let Some(handler) = (*tasks).watched.borrow().first_handler() {
+                        handler.prefetch_further(trigger);
                     }
-                    (*tasks).native_timers.borrow().get(0).into_iter().for_each(fetch);
-                    match (*tasks).watched.borrow().first_handler() {
-                        Some(handler) => fetch_unaligned(
-                            (&raw const *handler).addr() - RC_HEADER_BYTES,
-                            RC_HEADER_BYTES + size_of_val(handler),
-                        ),
-                        None => (*tasks)
-                            .extensions
-                            .borrow()
-                            .iter()
-                            .take(2)
-                            .for_each(|(_, extension)| fetch(&**extension)),
-                    }
-                    self.next.push(Lead::Threads(tasks, thread));
                 }
-                Lead::Threads(tasks, thread) => self.threads(&*tasks, thread),
                 Lead::Coroutine(coroutine) => {
                     let slots = (*coroutine.state.cast::<Thread>()).last_slots(STACK_SLOTS);
                     fetch_bytes(slots.as_ptr().addr(), (slots.len() + FREE_SLOTS) * size_of::<Slot>());
@@ -208,7 +215,10 @@ impl Prefetcher {
         cx.kinds.prefetch();
         cx.tasks.get().into_iter().for_each(|tasks| fetch(&**tasks));
         let timers = cx.timers.borrow();
-        timers.separate_memory().into_iter().for_each(fetch);
+        if let Some(first) = timers.separate_memory() {
+            // The next timer goes into the following line.
+            fetch_unaligned(first.as_ptr().addr(), size_of_val(first) + LINE_BYTES);
+        }
         match trigger {
             Trigger::Timer if timers.separate_memory().is_some() => self.next.push(Lead::Timers(cx)),
             Trigger::Timer => self.timer(cx),
@@ -219,17 +229,17 @@ impl Prefetcher {
                     cx,
                     if cx.mailbox.handlers().is_nil() { Reach::Functions } else { Reach::Entries },
                 );
-                self.tasks(cx, Resumed::WithRequests);
+                self.tasks(cx, Resumed::WithRequests, trigger);
             }
             Trigger::Call => {
                 self.globals(cx, Reach::Functions);
-                self.tasks(cx, Resumed::New);
+                self.tasks(cx, Resumed::New, trigger);
             }
             Trigger::Reply => {
                 self.globals(cx, Reach::Entries);
-                self.tasks(cx, Resumed::WithRequests);
+                self.tasks(cx, Resumed::WithRequests, trigger);
             }
-            Trigger::Acknowledgement => self.tasks(cx, Resumed::Nothing),
+            Trigger::Acknowledgement => self.tasks(cx, Resumed::Nothing, trigger),
         }
     }
 
@@ -242,10 +252,12 @@ impl Prefetcher {
                 Resumed::New
             }
             Some(TimerTarget::Thread(id)) => Resumed::One(id),
-            Some(TimerTarget::Native(_)) | None => return self.tasks(cx, Resumed::Nothing),
+            Some(TimerTarget::Native(_) | TimerTarget::Function(_)) | None => {
+                return self.tasks(cx, Resumed::Nothing, Trigger::Timer);
+            }
         };
         self.globals(cx, Reach::Entries);
-        self.tasks(cx, resumed);
+        self.tasks(cx, resumed, Trigger::Timer);
     }
 
     #[inline(always)]
@@ -254,14 +266,34 @@ impl Prefetcher {
     }
 
     #[inline(always)]
-    fn tasks(&mut self, cx: &Ctx, resumed: Resumed) {
-        self.next.extend(cx.tasks.get().map(|tasks| Lead::Tasks(&raw const **tasks, resumed)));
+    fn tasks(&mut self, cx: &Ctx, resumed: Resumed, trigger: Trigger) {
+        self.next.extend(cx.tasks.get().map(|tasks| Lead::Tasks(&raw const **tasks, resumed, trigger)));
     }
 
-    fn threads(&mut self, tasks: &Tasks, resumed: Resumed) {
+    /// Fetches the threads and the state of native modules.
+    #[inline(always)]
+    fn parts(&mut self, tasks: &Tasks, resumed: Resumed, trigger: Trigger) {
+        let extensions = tasks.extensions.borrow();
+        if extensions.spilled() {
+            fetch(&extensions[..]);
+        }
+        if !matches!(resumed, Resumed::Nothing) {
+            fetch(tasks.threads.borrow().first_slots(THREADS));
+        }
+        match tasks.watched.borrow().first_handler() {
+            Some(handler) => fetch_unaligned(
+                (&raw const *handler).addr() - RC_HEADER_BYTES,
+                RC_HEADER_BYTES + size_of_val(handler),
+            ),
+            None => extensions.iter().take(2).for_each(|(_, extension)| fetch(&**extension)),
+        }
+        self.next.push(Lead::Threads(tasks, resumed, trigger));
+    }
+
+    fn threads(&mut self, tasks: &Tasks, resumed: Resumed, trigger: Trigger) {
         if let Some(handler) = tasks.watched.borrow().first_handler() {
-            handler.prefetch();
-            self.next.push(Lead::Handler(tasks));
+            handler.prefetch(trigger);
+            self.next.push(Lead::Handler(tasks, trigger));
         }
         let threads = tasks.threads.borrow();
         let (candidates, status) = match resumed {

@@ -1,8 +1,9 @@
 //! Interfaces between the scheduler and native modules: requests that threads wait for, and actions at the end of a thread.
 
+use std::rc::Rc;
 use std::time::Duration;
 
-use splay_drivers::driver::SocketId;
+use splay_drivers::driver::{SocketId, Trigger};
 use splay_scheduler::threads::ThreadId;
 
 use crate::vm::ctx::Ctx;
@@ -50,13 +51,13 @@ pub trait ThreadEnd {
 /// A native server or client that handles the readiness of its sockets itself.
 pub trait SocketHandler {
     /// Handles the readiness of one of its sockets.
-    fn ready(&self, cx: &Ctx, socket: SocketId, readable: bool, writable: bool);
+    fn ready(self: Rc<Self>, cx: &Ctx, socket: SocketId, readable: bool, writable: bool);
 
-    /// [Fetches](crate::vm::raw::prefetch) the memory to which the extension of its module points.
-    fn prefetch(&self) {}
+    /// [Fetches](crate::vm::raw::prefetch) those parts of its state that it needs for this event.
+    fn prefetch(&self, _trigger: Trigger) {}
 
     /// The second step of that, when the first has arrived.
-    fn prefetch_further(&self) {}
+    fn prefetch_further(&self, _trigger: Trigger) {}
 }
 
 /// Readiness for which a thread waits.

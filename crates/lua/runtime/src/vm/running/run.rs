@@ -366,7 +366,7 @@ impl Ctx {
         thread.timer = TimerId::NONE;
         self.timers.borrow_mut().cancel_one(|timer, target| match target {
             TimerTarget::Thread(id) => threads.get(id).is_some_and(|thread| thread.timer == timer),
-            TimerTarget::Native(_) | TimerTarget::Periodic(_) => true,
+            TimerTarget::Native(_) | TimerTarget::Function(_) | TimerTarget::Periodic(_) => true,
         });
     }
 

@@ -215,13 +215,13 @@ impl Ctx {
             };
             match target {
                 TimerTarget::Native(slot) => {
-                    let (action, keeps_alive) = self.tasks().native_timers.borrow_mut().remove(slot as usize);
-                    if keeps_alive {
-                        self.end_activity();
-                    } else {
-                        self.idle_natives.set(self.idle_natives.get() - 1);
-                    }
+                    let action = self.tasks().native_timers.borrow_mut().remove(slot as usize);
+                    self.idle_natives.set(self.idle_natives.get() - 1);
                     action(self);
+                }
+                TimerTarget::Function(function) => {
+                    self.idle_natives.set(self.idle_natives.get() - 1);
+                    function(self);
                 }
                 TimerTarget::Thread(id) => self.timer_fired(id, timer),
                 TimerTarget::Periodic(periodic) => self.run_periodic(periodic, deadline),
@@ -324,7 +324,6 @@ impl Ctx {
     /// Time of the next run, if there is anything to wait for.
     fn next_wake(&self) -> Option<NextRun> {
         let timers = self.timers.borrow();
-        // Native timers that do not keep the program alive do not count.
         let waits = timers.live() > self.idle_natives.get() as usize || self.activities.get() > 0;
         waits.then(|| timers.next_deadline().map_or(NextRun::Wake, NextRun::At))
     }
@@ -375,9 +374,9 @@ impl Ctx {
                     drop(watched);
                     return tell(only);
                 }
-                let watching = watching.clone();
+                let mut watching = watching.clone();
                 drop(watched);
-                if let Some(service) = &watching.service {
+                if let Some(service) = watching.service.take() {
                     service.ready(self, socket, readable, writable);
                 }
                 watching.threads().for_each(tell);

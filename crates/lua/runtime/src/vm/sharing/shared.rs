@@ -23,6 +23,7 @@ use super::automatic_jit::AutomaticJit;
 use super::common_functions::CommonFunctions;
 use super::long_strings::{self, LongStrings};
 use super::lua_state::InstanceCell;
+use super::record_shapes::RecordShapes;
 use super::standard_globals::{GivenGlobals, StandardGlobals};
 use super::string_cache::{Sent, ShortTexts};
 use crate::native;
@@ -106,6 +107,7 @@ pub struct SharedState {
     addresses: Cell<c_int>,
     sent: Sent,
     short_texts: ShortTexts,
+    record_shapes: RecordShapes,
     long_strings: LongStrings,
     backtraces: SavedBacktraces,
     function_index: FunctionIndex,
@@ -245,6 +247,7 @@ impl SharedState {
             addresses: Cell::new(0),
             sent: Sent::new(stack),
             short_texts: ShortTexts::new(stack),
+            record_shapes: RecordShapes::new(stack),
             long_strings: LongStrings::default(),
             backtraces: SavedBacktraces::default(),
             function_index: FunctionIndex::default(),
@@ -519,6 +522,11 @@ impl SharedInstance {
         }
         stack.replace(-2);
         true
+    }
+
+    #[inline]
+    pub(crate) fn record_shapes(&self) -> &RecordShapes {
+        &self.vm.record_shapes
     }
 
     /// Strings that instances send to each other.

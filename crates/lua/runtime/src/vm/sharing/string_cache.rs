@@ -14,7 +14,7 @@ const MAX_STRINGS: u32 = 1 << 15;
 
 /// Makes a table that the state keeps, and returns its elements, from the one before the first. The state collects
 /// garbage at once: while a program runs, the collector need not be told what is put there.
-fn new_places(stack: Stack, count: u32) -> *mut Slot {
+pub(super) fn new_places(stack: Stack, count: u32) -> *mut Slot {
     stack.new_table(count as i32, 0);
     // SAFETY: the table was made with N elements, and an element 0 before them.
     let places = unsafe { (*stack.pointer(-1).cast::<Table>()).array.cast_mut() };
