@@ -12,7 +12,9 @@ const PROGRAM: &str = include_str!("like_tcp.lua");
 
 /// The mean delay in seconds, over all receivers.
 fn mean_delay(command: &str, receivers: usize) -> f64 {
-    let outcome = splay(&Workspace::with(PROGRAM), command).ended(0);
+    let workspace = Workspace::with(PROGRAM);
+    workspace.write("lossy.txt", "at 0s loss 1%");
+    let outcome = splay(&workspace, command).ended(0);
     let delays = Vec::from_iter(
         outcome.out.lines().filter_map(|line| line.split_once("delay ")?.1.parse::<f64>().ok()),
     );
@@ -159,7 +161,7 @@ mod long {
             ("--groups=all=2:bandwidth=20Mbps --latency=100ms", "bytes=1e5 count=50 gap=0.1", 1),
             ("--groups=all=2:bandwidth=1Gbps --latency=50ms", "bytes=1e5 count=200 gap=0.016", 1),
             ("--groups=all=9:bandwidth=50Mbps --latency=5ms", "senders=8 bytes=1e6", 1),
-            ("--groups=all=24:bandwidth=50Mbps --latency=20ms --loss=1%", "bytes=5e5", 12),
+            ("--groups=all=60:bandwidth=50Mbps --latency=20ms --faults=lossy.txt", "bytes=5e5", 30),
         ] {
             let ratio = compare(&format!("run app.lua --for=10s {network} -- start=2 {load}"), teams, 1..2);
             assert!((0.5..2.0).contains(&ratio), "{network}, {load}: {ratio}");
