@@ -276,3 +276,35 @@ end)
         ]
     );
 }
+
+/// Sends a layer's message of `arg[2]` bytes to a test's UDP socket.
+const LARGE_SENDER: &str = r#"require "splay.base"
+local self = require("splay.layer").new "load"
+events.run(function()
+  self.send({ ip = "127.0.0.1", port = tonumber(arg[1]) }, "data", ("x"):rep(arg[2]))
+  events.sleep(0.2)
+  print "sent all"
+end)
+"#;
+
+#[tokio::test]
+async fn a_layer_sends_whole_datagrams_to_releases_that_know_no_parts() {
+    let mut machine = Machine::start("28400-28439").await;
+    for (index, (whole, bytes, is_whole, warns)) in
+        [(0, 20_000, false, false), (1, 20_000, true, false), (1, 100_000, false, true)]
+            .into_iter()
+            .enumerate()
+    {
+        let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
+        udp.set_read_timeout(Some(STEP_TIMEOUT)).unwrap();
+        let arguments = [udp.local_addr().unwrap().port().to_string(), bytes.to_string()];
+        machine.controller.whole = whole;
+        let order = order(&format!("job{index}"), 1, LARGE_SENDER, &[&arguments[0], &arguments[1]]);
+        machine.run(&order, LARGE_SENDER).await;
+        machine.lines("sent ", index + 1).await;
+        let length = udp.recv(&mut vec![0; 1 << 16]).unwrap();
+        assert!(if is_whole { length > bytes } else { length <= 1500 }, "case {index}: {length} bytes");
+        let lines = machine.controller.lines();
+        assert_eq!(lines.iter().any(|line| line.2.contains("release 0.5.0")), warns, "{lines:?}");
+    }
+}
