@@ -17,7 +17,7 @@ mod version_order;
 mod visibility;
 
 use crate::search::OutOfBudget;
-use crate::{Budget, History, Level, Model, Verdict, Violation};
+use crate::{Budget, History, Level, Model, Verdict, Violation, linearizability};
 use execution::{Choices, Resolver, Slot, Source};
 use table::Table;
 
@@ -86,19 +86,22 @@ fn label(transaction: usize) -> String {
 /// Checks a history at a level that [accepts](Level::accepts) its model.
 pub fn check_at(history: &History, level: Level, budget: Budget) -> Verdict {
     if level == Level::Linearizable {
-        return crate::check(history, budget);
+        return check(history, budget);
     }
     level.accepts(history.model()).expect("the caller has checked the model");
     match verdict(&Table::new(history), level, budget) {
         // Real time narrows the search down, and linearizability implies every other level.
-        Verdict::Undecided if crate::check(history, budget) == Verdict::Holds => Verdict::Holds,
+        Verdict::Undecided if check(history, budget) == Verdict::Holds => Verdict::Holds,
         verdict => verdict,
     }
 }
 
-/// Checks transactions for strict serializability. Returns `None` if the history needs the search for linearizability instead.
-pub(crate) fn check_strictly(history: &History, budget: Budget) -> Option<Verdict> {
-    Some(verdict(&unique_transactions(history)?, Level::Linearizable, budget))
+/// Checks a history for linearizability, which for transactions is strict serializability.
+pub fn check(history: &History, budget: Budget) -> Verdict {
+    match unique_transactions(history) {
+        Some(table) => verdict(&table, Level::Linearizable, budget),
+        None => linearizability::check(history, budget),
+    }
 }
 
 /// If values repeat, it's much faster to follow real time with [`crate::search`] than to guess which write each read returned.
@@ -140,7 +143,7 @@ pub fn stronger_level_broken(history: &History, level: Level, is_timed_exactly: 
         match unique_transactions(&beginning) {
             Some(table) => breaks(&table, stronger),
             None => matches!(
-                crate::check(&beginning, Budget { steps: STRONGER_LEVEL_STEPS }),
+                linearizability::check(&beginning, Budget { steps: STRONGER_LEVEL_STEPS }),
                 Verdict::Violated(_)
             ),
         }

@@ -5,13 +5,13 @@
 #![forbid(unsafe_code)]
 
 mod blocks;
-mod check;
 mod contradiction;
 mod history;
 pub mod jepsen;
 mod kind;
 mod level;
 mod levels;
+mod linearizability;
 mod model;
 mod order;
 mod patterns;
@@ -21,11 +21,10 @@ mod tally;
 mod value;
 mod verdict;
 
-pub use check::check;
 pub use history::{History, HistoryError, Operation, Outcome, Phase};
 pub use kind::OperationKind;
 pub use level::Level;
-pub use levels::{check_at, stronger_level_broken};
+pub use levels::{check, check_at, stronger_level_broken};
 pub use model::Model;
 pub use tally::{Tally, has_session_order, reads_after_writes};
 pub use verdict::{Budget, Verdict, Violation};

@@ -1,5 +1,5 @@
 //! Decides whether a history is linearizable. Independent parts of an object are checked separately: first for known
-//! patterns of violations, then with a search. Transactions that write unique values go to [`crate::levels`] instead.
+//! patterns of violations, then with a search. Transactions that write unique values don't come here: see [`crate::check`].
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,8 @@ use crate::order::find_order;
 use crate::search::{OutOfBudget, observed, written};
 use crate::{Budget, History, Operation, Outcome, Value, Verdict, Violation};
 
-/// Checks a history.
-pub fn check(history: &History, budget: Budget) -> Verdict {
+pub(crate) fn check(history: &History, budget: Budget) -> Verdict {
     let model = history.model();
-    if let Some(verdict) = crate::levels::check_strictly(history, budget) {
-        return verdict;
-    }
     let whole = history.operations().any(|operation| operation.arguments.is_empty());
     let mut parts: BTreeMap<(Option<Value>, Option<Value>), Vec<&Operation>> = BTreeMap::new();
     for operation in history.operations() {
