@@ -42,6 +42,7 @@ end
 ---@field size integer
 ---@field record_success fun(seconds: number, in_flight: integer, is_alone: boolean)
 ---@field record_failure fun(seconds: number?) returns to the smallest size, for at least this time
+---@field is_held fun(): boolean whether that time is still running
 
 ---@param max_size integer
 ---@param min_size integer?
@@ -54,6 +55,8 @@ function M.new(max_size, min_size)
   -- A round has as many replies as the window has calls. Only the fastest counts, because jitter
   -- and retransmissions delay some replies, but a queue delays them all.
   local replies, fastest, most_in_flight = 0, math.huge, 0
+
+  function window.is_held() return math.abs(misc.time() - reset_at) < reset_seconds end
 
   ---@param queued number calls
   local function resize(queued)
@@ -70,7 +73,7 @@ function M.new(max_size, min_size)
   ---@param is_alone boolean the leader had at most one command under way
   function window.record_success(seconds, in_flight, is_alone)
     local shortest = shortest_after(seconds, is_alone)
-    if math.abs(misc.time() - reset_at) < reset_seconds then return end
+    if window.is_held() then return end
     replies, fastest = replies + 1, math.min(fastest, seconds)
     most_in_flight = math.max(most_in_flight, in_flight)
     if replies < window.size then return end

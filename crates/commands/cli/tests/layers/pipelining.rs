@@ -1,5 +1,5 @@
 //! Compares the adaptive windows of Raft and PBFT with fixed ones, where pipelining helps and where it does harm.
-#![expect(clippy::print_stdout, reason = "with --nocapture, the rows are the benchmark")]
+//! `scripts/bench/pipelining` prints a table for the same settings.
 
 use super::regions::{PROGRAM, latencies};
 use super::splay;
@@ -7,7 +7,7 @@ use crate::support::Workspace;
 
 const REGIONS: &str = include_str!("../../../../../docs/code/evaluation/regions.csv");
 
-/// The default's mean latency and 99th percentile can be this multiple of the better window's.
+/// Each of the default's figures can be this multiple of the best fixed window's.
 const TOLERANCE: f64 = 1.1;
 
 struct Setting {
@@ -20,33 +20,35 @@ struct Setting {
 const MANUAL: Setting = Setting {
     options: "--topology regions.csv --jitter 2ms --cpu-model send=500us,receive=500us --groups replicas=5,clients=5",
     load: "threads=64",
-    seeds: 1,
+    seeds: 3,
 };
 const BUSY_PROCESSORS: Setting = Setting {
     options: "--latency 20ms --cpu-model send=500us,receive=500us --groups replicas=7,clients=4",
     load: "threads=16",
-    seeds: 1,
+    seeds: 3,
 };
 const SLOW_LINKS: Setting = Setting {
     options: "--latency 20ms --bandwidth 1Mbps --groups replicas=5,clients=4",
     load: "threads=16 bytes=100",
-    seeds: 1,
+    seeds: 3,
 };
 /// A single loss can stall PBFT for a second, so runs differ widely.
 const LOSS: Setting = Setting {
     options: "--latency 20ms --loss 1% --groups replicas=4,clients=4",
     load: "threads=4",
-    seeds: 16,
+    seeds: 30,
 };
 const WIDE_AREA: Setting =
-    Setting { options: "--latency 50ms --groups replicas=4,clients=4", load: "rate=25", seeds: 1 };
+    Setting { options: "--latency 50ms --groups replicas=4,clients=4", load: "rate=25", seeds: 3 };
 
-/// Returns the mean latency and its 99th percentile, in milliseconds.
-fn measure(setting: &Setting, protocol: &str, window: &str) -> [f64; 2] {
+/// Returns the mean latency, its 99th percentile and the time between two commands, in milliseconds. The last one shows a
+/// window that leaves commands unfinished.
+fn measure(setting: &Setting, protocol: &str, window: &str) -> [f64; 3] {
     let (workspace, mut all) = (Workspace::with(PROGRAM), Vec::new());
     workspace.write("regions.csv", REGIONS);
     for seed in 1..=setting.seeds {
-        let arguments = format!("over={protocol} {protocol}.leader=1 warm_up=2 {} {window}", setting.load);
+        let arguments =
+            format!("over={protocol} {protocol}.leader=1 warm_up=2 timeout=60 {} {window}", setting.load);
         splay(
             &workspace,
             format!("sim app.lua --seed {seed} --for 15s {} -- {arguments}", setting.options).trim(),
@@ -55,23 +57,22 @@ fn measure(setting: &Setting, protocol: &str, window: &str) -> [f64; 2] {
         all.extend(latencies(&workspace, None));
     }
     all.sort_by(f64::total_cmp);
-    let figures = [all.iter().sum::<f64>() / all.len() as f64, all[all.len() * 99 / 100]];
-    println!("{protocol} {} {window}: {figures:.0?} ms", setting.options);
-    figures
+    let (count, measured_ms) = (all.len() as f64, 12_000.0 * setting.seeds as f64);
+    [all.iter().sum::<f64>() / count, all[all.len() * 99 / 100], measured_ms / count]
 }
 
-/// Returns the figures of the default, and of the smallest window.
-fn compare(setting: &Setting, protocol: &str) -> [[f64; 2]; 2] {
+/// Returns the figures of the default, and of the window that was the default before it adapted.
+fn compare(setting: &Setting, protocol: &str) -> [[f64; 3]; 2] {
     // Raft's setting is only an upper limit, so it has no large fixed window.
-    let windows: &[u32] = if protocol == "raft" { &[1] } else { &[4, 24] };
+    let windows: &[u32] = if protocol == "raft" { &[1] } else { &[4, 1, 24] };
     let default = measure(setting, protocol, "");
     let fixed = Vec::from_iter(
         windows.iter().map(|size| measure(setting, protocol, &format!("{protocol}.window={size}"))),
     );
-    let is_close = |figures: &[f64; 2]| (0..2).all(|index| default[index] <= TOLERANCE * figures[index]);
+    let is_close = |figures: &[f64; 3]| (0..3).all(|index| default[index] <= TOLERANCE * figures[index]);
     assert!(
         fixed.iter().all(is_close),
-        "{protocol} {}: {default:.0?} against {fixed:.0?} ms",
+        "{protocol} {}: {default:.1?} against {fixed:.1?} ms",
         setting.options
     );
     [default, fixed[0]]
@@ -81,9 +82,9 @@ fn compare(setting: &Setting, protocol: &str) -> [[f64; 2]; 2] {
 #[ignore = "full tier: slow"]
 fn both_logs_pipeline_across_a_wide_area() {
     for (protocol, delays) in [("raft", 4.0), ("pbft", 5.0)] {
-        let [default, smallest] = compare(&WIDE_AREA, protocol);
+        let [default, fixed] = compare(&WIDE_AREA, protocol);
         assert!(default[1] <= TOLERANCE * delays * 50.0, "{protocol}: {default:.0?} ms");
-        assert!(smallest[1] > TOLERANCE * default[1], "{protocol}: {smallest:.0?} ms");
+        assert!(fixed[1] > TOLERANCE * default[1], "{protocol}: {fixed:.0?} ms");
     }
 }
 
