@@ -99,6 +99,19 @@ fn raft_pipelines_again_after_the_network_has_become_slower() {
     assert!(longest <= TOLERANCE * 4.0 * 50.0, "{longest} ms");
 }
 
+/// About 6,000 commands finish before the crash. If the new view arrives too late, view changes follow each other instead.
+#[test]
+#[ignore = "full tier: slow"]
+fn pbft_replaces_its_primary_under_the_manuals_highest_load() {
+    let workspace = Workspace::with(include_str!("../../../../../docs/guide/code/evaluation/store.lua"));
+    workspace.write("regions.csv", REGIONS);
+    workspace.write("faults", "at 8s crash 1 of replicas where `log:is_leader()`");
+    let options = format!("--seed 4 --for 20s --faults faults {}", MANUAL.options);
+    splay(&workspace, &format!("sim app.lua {options} -- protocol=pbft {}", MANUAL.load)).ended(0);
+    let commands = latencies(&workspace, None).len();
+    assert!(commands > 9000, "{commands} commands");
+}
+
 mod long {
     use super::*;
 
