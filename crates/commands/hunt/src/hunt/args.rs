@@ -91,8 +91,9 @@ fn describe_random_latency(latency: clap::Arg) -> clap::Arg {
     latency.help(short).long_help(long)
 }
 
-fn hide_in_short_help(option: clap::Arg) -> clap::Arg {
-    option.hide_short_help(true)
+fn hide_rare_options(option: clap::Arg) -> clap::Arg {
+    let is_rare = matches!(option.get_id().as_str(), "churn" | "list_type" | "list_size");
+    if is_rare { option.hide_short_help(true) } else { option }
 }
 
 fn describe_time_limit(limit: clap::Arg) -> clap::Arg {
@@ -106,8 +107,7 @@ fn describe_time_limit(limit: clap::Arg) -> clap::Arg {
 #[derive(Debug, Clone, Args)]
 #[command(after_help = SHORT_EXAMPLES, after_long_help = EXAMPLES)]
 #[command(mut_arg("latency", describe_random_latency), mut_arg("time_limit", describe_time_limit))]
-#[command(mut_arg("churn", hide_in_short_help), mut_arg("list_type", hide_in_short_help))]
-#[command(mut_arg("list_size", hide_in_short_help))]
+#[command(mut_args(hide_rare_options))]
 pub struct HuntArgs {
     #[command(flatten)]
     pub world: WorldArgs,
