@@ -103,7 +103,7 @@ fn raft_pipelines_again_after_the_network_has_become_slower() {
 #[test]
 #[ignore = "full tier: slow"]
 fn pbft_replaces_its_primary_under_the_manuals_highest_load() {
-    let workspace = Workspace::with(include_str!("../../../../../docs/guide/code/evaluation/store.lua"));
+    let workspace = Workspace::with(include_str!("../../../../../docs/code/evaluation/store.lua"));
     workspace.write("regions.csv", REGIONS);
     workspace.write("faults", "at 8s crash 1 of replicas where `log:is_leader()`");
     let options = format!("--seed 4 --for 20s --faults faults {}", MANUAL.options);
