@@ -13,7 +13,7 @@ const RECORDINGS: [(&str, &str); 5] = [
     ("chord", "3724 96a112fff8d27b8b205ce3814e89ffce"),
     ("cyclon", "1149 edc86d83b9054ef17911a13d5fdbe47e"),
     ("kademlia", "3888 90007e5bed1abddbf1f76b58c39514fe"),
-    ("pastry", "3870 8f4de777246fe70be40cee3ba01c9bde"),
+    ("pastry", "4146 69ff0132177c0e2bc61e701bc5bd03f6"),
     ("vivaldi", "14203 a8b804f454e2ea91cb083d7c1d72d8d2"),
 ];
 
