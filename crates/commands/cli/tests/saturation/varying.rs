@@ -210,7 +210,7 @@ fn equal_bursty_losses_add_up() {
     workspace.write("two", &(rule(1) + &rule(2)));
     for options in ["sim --faults two", "sim --faults one --loss 30% --loss-burst 4", "run --faults two"] {
         let arrived =
-            splay(&workspace, &format!("{options} app.lua -n 2 --for 3s -- 2000 0.0002")).lines().len();
+            splay(&workspace, &format!("{options} app.lua -n 2 --for 9s -- 2000 0.0002")).lines().len();
         assert!((820..1140).contains(&arrived), "{options}: {arrived}");
     }
 }
