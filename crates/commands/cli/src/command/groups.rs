@@ -42,8 +42,8 @@ const GROUPS: &[(&str, &[&str])] = &[
 const SERVICES: &str = "Services";
 
 const FOOTER: &str = "\
-To get started, try `splay sim chord -n 100` or `splay new hello`.
-`splay help COMMAND` explains a command, and `splay help --all` lists them all.";
+See `splay help COMMAND` or `splay help --all` for more. To get started, try:
+  splay sim chord -n 100";
 
 /// The commands of a group.
 fn commands_of(title: &str, names: &[&'static str]) -> Vec<&'static str> {

@@ -253,7 +253,7 @@ fn shrink_violation(
 fn warn_of_numeric_folder(args: &HuntArgs) {
     if let Some(count) = args.world.results.runs.to_str().and_then(|name| name.parse::<u64>().ok()) {
         print_status(&format!(
-            "warning: the results go into the folder `{count}`; for {count} runs, use --count {count}"
+            "warning: the results go into the folder `{count}`; for {count} runs, use --count {count} or --seeds 1-{count}"
         ));
     }
 }
