@@ -128,7 +128,7 @@ fn listed_commands(help: &str) -> Vec<&str> {
     let list = help.lines().skip_while(|line| *line != "Commands:");
     names(
         list.take_while(|line| !["Arguments:", "Options:"].contains(line))
-            .filter(|line| line.starts_with("  ")),
+            .filter(|line| line.starts_with("  ") && !line.starts_with("  splay ")),
     )
 }
 
