@@ -126,6 +126,16 @@ end)
 
 local NEEDS_BITS = "numeric identifiers need the argument `bits` here"
 
+local has_warned_of_mix = false
+
+-- Lua's arithmetic reads a string as a decimal number, which is wrong for a hexadecimal identifier.
+local function warn_of_mix()
+  if has_warned_of_mix then return end
+  has_warned_of_mix = true
+  require("splay.check_core").warn("splay.dht got a number and a string, and read the string as "
+    .. "decimal; convert a hexadecimal identifier with tonumber(id, 16)")
+end
+
 local function own_id(operand) return type(operand) == "table" and operand.id or operand end
 
 -- Returns a node's identifier with the type and size of `model`. Other values are left as they are.
@@ -213,7 +223,10 @@ end
 ---@return T
 function M.distance(a, b, bits)
   if is_object[type(a)] or is_object[type(b)] then a, b = ids_of(bits, a, b) end
-  if type(a) == "number" then return (b - a) % 2 ^ (bits or error(NEEDS_BITS, 2)) end
+  if type(a) == "number" then
+    if type(b) == "string" then warn_of_mix() end
+    return (b - a) % 2 ^ (bits or error(NEEDS_BITS, 2))
+  end
   return core.distance(a, b) or subtract(b, a)
 end
 local distance = M.distance
@@ -247,6 +260,7 @@ end
 function M.xor(a, b, bits)
   if is_object[type(a)] or is_object[type(b)] then a, b = ids_of(bits, a, b) end
   if type(a) == "number" then
+    if type(b) == "string" then warn_of_mix() end
     local ah, bh = floor(a / 2 ^ 32), floor(b / 2 ^ 32)
     return bxor(ah, bh) * 2 ^ 32 + bxor(a - ah * 2 ^ 32, b - bh * 2 ^ 32) % 2 ^ 32
   end

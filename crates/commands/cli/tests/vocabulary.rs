@@ -197,3 +197,14 @@ fn requiring_socket_sets_the_global() {
         assert!(!outcome.err.contains("warning"), "{outcome:?}");
     }
 }
+
+#[test]
+fn identifiers_of_mixed_types_get_a_warning() {
+    for (call, warns) in
+        [("distance(5, '0010', 16)", true), ("xor(5, '0010')", true), ("distance(5, 16, 16)", false)]
+    {
+        let workspace = Workspace::with(&format!("require('splay.dht').{call}"));
+        let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-q"])).ended(0);
+        assert_eq!(outcome.err.contains("read the string as decimal"), warns, "{call}: {outcome:?}");
+    }
+}
