@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use splay_model::departure::Departure;
 use splay_report::event::Event;
 
 use crate::results::WriteError;
@@ -41,4 +42,10 @@ pub trait Reporter: Send {
     fn print_verdict(&mut self, _run_state: &RunState) -> Result<(), ReporterError> {
         Ok(())
     }
+}
+
+/// Finds departures in a run's events. The sink publishes each one right after the event that revealed it, so it keeps its
+/// place among the terminal's buffered lines.
+pub trait Watcher: Send {
+    fn watch(&mut self, event: &Event) -> Vec<Departure>;
 }

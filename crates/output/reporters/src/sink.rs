@@ -14,7 +14,7 @@ use crate::event_log::EventLog;
 use crate::history_files::HistoryFiles;
 use crate::logs::InstanceLogs;
 use crate::progress::{self, Progress};
-use crate::reporter::{Reporter, ReporterError};
+use crate::reporter::{Reporter, ReporterError, Watcher};
 use crate::results::{Results, WriteError};
 use crate::run_state::{JobOutcome, RunState};
 use crate::samples::SampleFile;
@@ -26,6 +26,7 @@ use crate::traffic::TrafficFile;
 pub struct RunSink {
     state: RunState,
     reporters: Vec<Box<dyn Reporter>>,
+    watchers: Vec<Box<dyn Watcher>>,
     audit: Option<ScriptAudit>,
     bar: Option<ProgressBar>,
     check_time: Duration,
@@ -40,6 +41,7 @@ impl RunSink {
         RunSink {
             state,
             reporters: Vec::new(),
+            watchers: Vec::new(),
             audit: None,
             bar: None,
             check_time,
@@ -83,6 +85,10 @@ impl RunSink {
         self.reporters.insert(0, Box::new(reporter));
     }
 
+    pub fn add_watcher(&mut self, watcher: impl Watcher + 'static) {
+        self.watchers.push(Box::new(watcher));
+    }
+
     /// Makes the run report the rules of its scripts that have had no effect.
     pub fn set_audit(&mut self, audit: Option<ScriptAudit>) {
         self.audit = audit;
@@ -110,6 +116,11 @@ impl RunSink {
         self.tell_reporters(|reporter, _| reporter.on_event(event));
         if let EventKind::Violated { .. } = event.what {
             self.wanted_stop.get_or_insert(StopCause::Violated);
+        }
+        for index in 0..self.watchers.len() {
+            for departure in self.watchers[index].watch(event) {
+                self.depart(departure);
+            }
         }
     }
 

@@ -30,7 +30,7 @@ pub fn warn_of_overlaps(client: &Client, job: &Job) {
     let mut overlaps = overlap_warning(job);
     while let Ok(Some(event)) = sse::next(&mut stream) {
         if let Ok(JobReport { what: ReportKind::Layer { layer }, .. }) = serde_json::from_str(&event.data) {
-            overlaps.add(&layer);
+            overlaps.add(&layer).iter().for_each(tell);
         }
     }
 }
@@ -57,7 +57,9 @@ pub fn fetch(
                 let check_time = check_time.unwrap_or_else(|| job_checks::check_time(&job.submission));
                 return Ok(Some((checks.conclude(job, check_time), checks.conditions)));
             }
-            Ok(JobReport { what: ReportKind::Layer { layer }, .. }) => overlaps.add(&layer),
+            Ok(JobReport { what: ReportKind::Layer { layer }, .. }) => {
+                overlaps.add(&layer).iter().for_each(tell)
+            }
             Ok(JobReport { position, what: ReportKind::Seeded { bits, is_from_clock }, .. }) => {
                 seeds.add(position, ProgramSeed { bits, is_from_clock });
             }

@@ -66,7 +66,9 @@ fn a_log_warns_of_faults_that_it_cannot_survive() {
     workspace.write("replica", "at 1s restart {2}");
     workspace.write("client", "at 1s restart {4}");
     let warning = "instance 2 restarted, which the program doesn't tolerate: without `raft.files`";
-    says(&workspace, "sim app.lua -n 4 --for 3s --faults replica -- raft", 0, warning);
+    let err = splay(&workspace, "sim app.lua -n 4 --for 3s --faults replica -- raft").ended(0).err;
+    let (before, _) = err.split_once(warning).expect(&err);
+    assert!(before.contains("1.000s restart {2}"), "the warning overtook its cause: {err}");
     let outcome = splay(&workspace, "sim app.lua -n 4 --for 3s --faults client -- raft").ended(0);
     assert!(!outcome.err.contains("warning"), "{outcome:#?}");
     says(&workspace, "sim app.lua -n 4 --for 1s -- pbft", 0, "tolerate no Byzantine fault");

@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use splay_model::departure::{Cause, Departure};
 use splay_model::groups::Groups;
 use splay_report::event::{Event, EventKind};
 use splay_report::{CheckReport, InstanceNumber};
 use splay_reporters::instance_set::InstanceSet;
-use splay_reporters::reporter::{Reporter, ReporterError};
-use splay_reporters::run_state::RunState;
-use splay_reporters::warnings::warn;
+use splay_reporters::reporter::Watcher;
 
 pub struct RestartWarning {
     groups: Groups,
@@ -29,8 +28,9 @@ impl RestartWarning {
     }
 }
 
-impl Reporter for RestartWarning {
-    fn on_event(&mut self, event: &Event) -> Result<(), ReporterError> {
+impl Watcher for RestartWarning {
+    fn watch(&mut self, event: &Event) -> Vec<Departure> {
+        let mut found = Vec::new();
         match &event.what {
             EventKind::Checked { instance, check } => {
                 if let CheckReport::Assumed { faults, reason } = &**check
@@ -44,18 +44,15 @@ impl Reporter for RestartWarning {
             EventKind::Started { instance } => {
                 for (reason, instances) in &mut self.fragile {
                     if instances.take_if(|instances| instances.contains(instance)).is_some() {
-                        warn(&format!(
+                        let text = format!(
                             "instance {instance} restarted, which the program doesn't tolerate: {reason}"
-                        ));
+                        );
+                        found.push(Departure::warning(Cause::Request, text));
                     }
                 }
             }
             _ => {}
         }
-        Ok(())
-    }
-
-    fn finish(&mut self, _run_state: &RunState) -> Result<(), ReporterError> {
-        Ok(())
+        found
     }
 }

@@ -3,13 +3,12 @@
 
 use std::collections::BTreeSet;
 
+use splay_model::departure::{Cause, Departure};
 use splay_model::groups::Groups;
 use splay_model::layer::{self, LayerSettings, Setting};
 use splay_report::InstanceNumber;
 use splay_report::event::{Event, EventKind};
-use splay_reporters::reporter::{Reporter, ReporterError};
-use splay_reporters::run_state::RunState;
-use splay_reporters::warnings::warn;
+use splay_reporters::reporter::Watcher;
 
 pub struct OverlapWarning {
     groups: Groups,
@@ -44,30 +43,26 @@ impl OverlapWarning {
         one.intersection(&other).next().copied().filter(|_| one != other)
     }
 
-    /// Warns once for each name.
-    pub fn add(&mut self, layer: &LayerSettings) {
-        if layer::record(&mut self.seen, layer)
-            && let Some(node) = self.seen.iter().find_map(|other| self.disputed_node(layer, other))
-            && self.warned.insert(layer.name.clone())
-        {
-            warn(&format!(
-                "two layers named `{}` have different `members` but share node {node}, so their messages get mixed up; \
-                 give one of them another `name` on all of its members",
-                layer.name
-            ));
+    /// Returns a warning once for each name.
+    pub fn add(&mut self, layer: &LayerSettings) -> Option<Departure> {
+        if !layer::record(&mut self.seen, layer) {
+            return None;
         }
+        let node = self.seen.iter().find_map(|other| self.disputed_node(layer, other))?;
+        let text = format!(
+            "two layers named `{}` have different `members` but share node {node}, so their messages get mixed up; \
+             give one of them another `name` on all of its members",
+            layer.name
+        );
+        self.warned.insert(layer.name.clone()).then(|| Departure::warning(Cause::Request, text))
     }
 }
 
-impl Reporter for OverlapWarning {
-    fn on_event(&mut self, event: &Event) -> Result<(), ReporterError> {
-        if let EventKind::Layer { layer } = &event.what {
-            self.add(layer);
+impl Watcher for OverlapWarning {
+    fn watch(&mut self, event: &Event) -> Vec<Departure> {
+        match &event.what {
+            EventKind::Layer { layer } => Vec::from_iter(self.add(layer)),
+            _ => Vec::new(),
         }
-        Ok(())
-    }
-
-    fn finish(&mut self, _run_state: &RunState) -> Result<(), ReporterError> {
-        Ok(())
     }
 }

@@ -85,8 +85,8 @@ impl RunFolder {
         let run = RunDescription { sites, ..spec.description() };
         let mut sink = RunSink::open(&run, style, self.started, &self.results)?;
         sink.add_first(ProgramRecorder::new(&spec.common.app, &self.results)?);
-        sink.add(RestartWarning::new(run.groups.clone().with_sites(self.sites.clone())));
-        sink.add(OverlapWarning::new(run.groups.clone(), run.instances));
+        sink.add_watcher(RestartWarning::new(run.groups.clone().with_sites(self.sites.clone())));
+        sink.add_watcher(OverlapWarning::new(run.groups.clone(), run.instances));
         let nodes = match run.engine {
             Engine::Simulator if spec.stores_views() => nodes(run.instances, run.first_port),
             Engine::Local if spec.stores_views() => {
