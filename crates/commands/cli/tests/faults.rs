@@ -79,3 +79,20 @@ fn simulations_refuse_a_script_from_a_pipe() {
         assert!(outcome.err.contains("needs a regular file, not a pipe"), "{outcome:?}");
     }
 }
+
+#[test]
+fn churn_in_a_file_of_faults_says_that_it_ignores_the_size() {
+    let workspace = Workspace::with("require 'splay.base' events.run(function() events.sleep(2) end)");
+    workspace.write("leaving", "at 1s leave 30%");
+    workspace.write("joining", "at 0s join 5");
+    for (arguments, status, advises) in [
+        (["-n", "10", "--faults", "leaving"], 4, true),
+        (["-n", "10", "--faults", "joining"], 0, true),
+        (["-n", "5", "--faults", "joining"], 0, false),
+        (["-n", "10", "--churn", "leaving"], 0, false),
+    ] {
+        let outcome =
+            Outcome::of(workspace.splay(&[&["sim", "app.lua"], &arguments[..]].concat())).ended(status);
+        assert_eq!(outcome.err.contains("pass the script with --churn"), advises, "{outcome:#?}");
+    }
+}

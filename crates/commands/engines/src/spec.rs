@@ -30,16 +30,19 @@ use splay_common::program_files::read_program;
 use splay_common::shell::shell_line;
 use splay_common::shipped::{describe, without_folder};
 use splay_common::snapshot;
+use splay_model::departure::{Cause, Departure};
 use splay_model::environment::Environment;
 use splay_model::groups::Groups;
 use splay_model::seed::Seed;
 use splay_report::RunDescription;
 use splay_reporters::instance_set::InstanceSet;
 use splay_reporters::views::MAX_VIEWS_WITHOUT_PLOT;
+use splay_reporters::warnings;
 use splay_runtime::host::SandboxConfig;
 use splay_runtime::program::Program;
 use splay_viewer::{PageHead, Words, WordsError};
 
+use crate::input::churn::ExpandedChurn;
 use crate::input::churn::read_script;
 use crate::input::header;
 use crate::input::scenario::ScenarioSource;
@@ -139,6 +142,22 @@ impl<E: Engine> RunSpec<E> {
             files: None,
             common,
             engine,
+        }
+    }
+
+    /// The churn in a `--faults` file starts all nodes by itself, whatever `-n` says.
+    pub fn warn_of_unused_size(&self, churn: Option<&ExpandedChurn>) {
+        let (size, Some(nodes)) = (self.common.size, churn.map(|churn| churn.trace.nodes())) else { return };
+        if self.common.churn.is_none() && size > 1 && size != nodes {
+            let text = format!(
+                "-n {size} has no effect, because the --faults file starts its own {nodes} nodes; \
+                 to add those of -n, pass the script with --churn"
+            );
+            let warning = Departure::warning(Cause::Request, text);
+            // An experiment resolves a spec for each run.
+            if !warnings::of_command().contains(&warning) {
+                warnings::tell(&warning);
+            }
         }
     }
 

@@ -164,6 +164,7 @@ impl LocalSpec {
         let churn = scenario.churn.as_ref();
         check_size(churn)?;
         let (nodes, groups) = divide(&self.common.groups, self.common.size, churn, u16::MAX.into())?;
+        self.warn_of_unused_size(churn);
         self.set_nodes(nodes, groups);
         if self.common.sandbox || is_remote {
             self.take_ports_from_header();

@@ -206,6 +206,7 @@ impl SimSpec {
             divide(&self.common.groups, self.common.size, scenario.churn.as_ref(), MAX_INSTANCES)?;
         let scenario = scenario.with_groups(&groups, nodes, &self.site_source())?;
         self.twins = scenario.twins(nodes)?;
+        self.warn_of_unused_size(scenario.churn.as_ref());
         self.set_nodes(nodes, groups);
         scenario.fault_plan(self.instances, self.seed()).map(drop)
     }

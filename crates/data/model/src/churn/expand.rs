@@ -77,7 +77,8 @@ pub fn expand(script: &Script, options: &ExpandOptions) -> Result<ExpandedScript
 }
 
 pub(super) fn trace_of(lines: Vec<Vec<NodeSession>>, script: &Script) -> Result<ChurnTrace, SourceError> {
-    const PROBLEM: &str = "no node ever starts";
+    const PROBLEM: &str =
+        "no node ever starts; add a `join` rule, or give -n and pass the script with --churn";
     ChurnTrace::new(lines).ok_or_else(|| match script.churn.iter().max_by_key(|rule| rule.when.start()) {
         Some(last) => last.span.error(PROBLEM),
         None => SourceError::at(1, "", 0, 0, PROBLEM),
