@@ -68,14 +68,16 @@ function M.encoded_state()
         state = merged
       else
         table.remove(exposers, i)
-        core.warn("a later check.expose hides an earlier one from all checks, because " .. conflict)
+        core.warn("hidden state",
+          "a later check.expose hides an earlier one from all checks, because " .. conflict)
       end
     end
   end
   if state == nil then return "" end
   local problem = states.encode(state)
   if not problem and is_first_state and has_proxy(state) then
-    core.warn "check.expose returns an empty table with a metatable; checks see only plain data"
+    core.warn("proxy state",
+      "check.expose returns an empty table with a metatable; checks see only plain data")
   end
   is_first_state = false
   if not problem then return true end
@@ -206,8 +208,8 @@ local function without_clients(name, nodes)
       kept[#kept + 1] = node
     elseif not is_noted[name .. group] then
       is_noted[name .. group] = true
-      core.warn(("`%s` leaves out %s, where no node has ever had a state; if that's intended, "
-        .. "don't call check.expose there"):format(name,
+      core.warn("stateless group", ("`%s` leaves out %s, where no node has ever had a state; "
+        .. "if that's intended, don't call check.expose there"):format(name,
         group == "" and "the nodes outside all groups" or "the group `" .. group .. "`"))
     end
   end

@@ -132,8 +132,8 @@ local has_warned_of_mix = false
 local function warn_of_mix()
   if has_warned_of_mix then return end
   has_warned_of_mix = true
-  require("splay.check_core").warn("splay.dht got a number and a string, and read the string as "
-    .. "decimal; convert a hexadecimal identifier with tonumber(id, 16)")
+  require("splay.check_core").warn("mixed identifiers", "splay.dht got a number and a string, "
+    .. "and read the string as decimal; convert a hexadecimal identifier with tonumber(id, 16)")
 end
 
 local function own_id(operand) return type(operand) == "table" and operand.id or operand end

@@ -208,3 +208,18 @@ fn identifiers_of_mixed_types_get_a_warning() {
         assert_eq!(outcome.err.contains("read the string as decimal"), warns, "{call}: {outcome:?}");
     }
 }
+
+#[test]
+fn one_warning_of_a_library_does_not_hide_another() {
+    let workspace = Workspace::with(
+        "require 'splay.base' require('splay.dht').xor(5, '0010')
+         local check = require 'splay.check'
+         check.expose(function() return setmetatable({}, { __newindex = {} }) end)
+         check.global('anything', function() return true end)
+         events.run(function() events.sleep(1) end)",
+    );
+    let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "2", "-q"])).ended(0);
+    for warning in ["read the string as decimal", "checks see only plain data"] {
+        assert!(outcome.err.contains(warning), "{outcome:?}");
+    }
+}

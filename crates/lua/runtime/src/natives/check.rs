@@ -351,10 +351,10 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `warn(text)`: the first such warning of a worker reaches the user.
+    /// `warn(topic, text)`: a worker's first warning on each topic reaches the user.
     fn warn(cx, stack) {
-        let text = text(stack, 1)?;
-        cx.warn("splay.check", || text);
+        let (topic, text) = (text(stack, 1)?, text(stack, 2)?);
+        cx.warn(&topic, || text);
         Ok(Return::Values(0))
     }
 }

@@ -54,7 +54,7 @@ pub struct WorkerTotals {
     pub listed_nodes: Cell<u64>,
     pub(crate) layers: LayerTotals,
     /// Topics of the warnings so far.
-    pub warned: RefCell<Vec<&'static str>>,
+    pub warned: RefCell<Vec<String>>,
     /// The worker collects the states that instances expose, for global checks or for an exploration.
     pub collects_states: Cell<bool>,
     /// The host stores no views, so their links need not be read.
@@ -114,10 +114,10 @@ impl WorkerTotals {
     }
 
     /// Returns whether this is the first warning about a topic.
-    pub(crate) fn is_new_topic(&self, topic: &'static str) -> bool {
+    pub(crate) fn is_new_topic(&self, topic: &str) -> bool {
         let mut warned = self.warned.borrow_mut();
-        let is_new = !warned.contains(&topic);
-        warned.extend(is_new.then_some(topic));
+        let is_new = warned.iter().all(|known| known != topic);
+        warned.extend(is_new.then(|| topic.to_owned()));
         is_new
     }
 

@@ -28,13 +28,13 @@ impl Ctx {
 
     /// Warns of something that the program does, once for each topic in a worker.
     #[cold]
-    pub(crate) fn warn(&self, topic: &'static str, text: impl FnOnce() -> String) {
+    pub(crate) fn warn(&self, topic: &str, text: impl FnOnce() -> String) {
         self.depart(topic, || Departure::warning(Cause::Program, text()));
     }
 
     /// Reports a departure, once for each topic in a worker.
     #[cold]
-    pub fn depart(&self, topic: &'static str, departure: impl FnOnce() -> Departure) {
+    pub fn depart(&self, topic: &str, departure: impl FnOnce() -> Departure) {
         if self.totals.is_new_topic(topic) {
             let (instance, at) = (self.number, self.driver.borrow().wall());
             self.report(Report::Departure { instance, at, departure: Box::new(departure()) });
