@@ -502,8 +502,8 @@ fn the_reference_names_every_key_that_differs_from_its_option() {
     let reference = include_str!("../../../../docs/operating/jobs.md");
     for key in option_files::keys() {
         let flag = flags::flag(key).get_long().unwrap();
-        let differs =
-            key.replace('_', "-") != flag || option_files::OLD_KEYS.iter().any(|(_, name)| *name == key);
+        let differs = key.replace('_', "-") != flag
+            || splay_engines::input::header::OLD_KEYS.iter().any(|(_, name)| *name == key);
         let row = format!("| `{key}` | `--{flag}` |");
         assert_eq!(reference.contains(&row), differs, "{row}");
     }

@@ -114,7 +114,12 @@ fn an_experiment_needs_no_action_and_help_finds_topics() {
     let workspace = Workspace::with(IDLE);
     workspace.write("e.toml", "app = 'app.lua'\n");
     let out = |line: &str| splay(&workspace, line, &[]).ended(0).out;
-    for line in ["experiment e.toml --dry-run", "experiment --dry-run e.toml"] {
+    for line in [
+        "experiment e.toml --dry-run",
+        "experiment --dry-run e.toml",
+        "experiment -j 1 --dry-run e.toml",
+        "experiment e.toml --dry-run --results run",
+    ] {
         assert_eq!(out(line), out("experiment run e.toml --dry-run"));
     }
     assert!(splay(&workspace, "experiment shwo e.toml", &[]).ended(2).err.contains("`show`?"));
@@ -168,6 +173,77 @@ fn a_colon_on_reliable_links_is_named() {
 }
 
 #[test]
+fn a_colon_for_a_dot_is_named() {
+    for (code, status, expected) in [
+        ("local cli = require 'splay.cli' cli:parameters { a = 1 }", 1, "with a dot: `cli.parameters(...)`"),
+        (
+            "local check = require 'splay.check' check:expose(print)",
+            1,
+            "function with a dot: `check.expose(...)`",
+        ),
+        (
+            "local messages = require 'splay.messages' function messages.on:hello(from) print(from) end
+             events.run(function() messages.send(messages.me(), 'hello') end)",
+            0,
+            "with a dot: `function messages.on.hello(from, ...)`",
+        ),
+    ] {
+        let workspace = Workspace::with(&format!("require 'splay.base' {code}"));
+        let outcome = splay(&workspace, "sim app.lua --for 1s", &[]).ended(status);
+        assert!(outcome.err.contains(expected), "{outcome:?}");
+    }
+}
+
+#[test]
+fn a_key_of_an_experiment_below_arguments_is_named() {
+    let workspace = Workspace::with("require('splay.cli').parameters { fanout = 2 }");
+    for (line, is_key) in [("for = '1s'", true), ("seeds = '1-3'", true), ("rounds = 3", false)] {
+        workspace.write("e.toml", &format!("app = 'app.lua'\n[arguments]\n{line}\n"));
+        let outcome = splay(&workspace, "experiment run e.toml", &[]).ended(4);
+        assert_eq!(outcome.err.contains("move it above the first table"), is_key, "{outcome:?}");
+    }
+}
+
+#[test]
+fn an_experiment_accepts_semicolons_between_rules() {
+    let workspace = Workspace::with("require 'splay.base' events.run(function() events.sleep(3) end)");
+    let faults = "at 1s crash node 1; at 2s crash node 9";
+    workspace.write("e.toml", &format!("app = 'app.lua'\ninstances = 2\nfaults = '{faults}'\n"));
+    let outcome = splay(&workspace, "experiment run e.toml", &[]).ended(4);
+    assert!(outcome.err.contains("there is no node 9"), "{outcome:?}");
+}
+
+#[test]
+fn scripts_that_are_too_long_to_combine_are_refused() {
+    let workspace = Workspace::with(IDLE);
+    for (rules, status) in [(2_000, 0), (3_000, 2)] {
+        workspace.write("long.txt", &"at 0s pause {1} for 1s\n".repeat(rules));
+        splay(
+            &workspace,
+            "sim app.lua -n 2 --for 2s --seeds 1-2 --faults long.txt --faults",
+            &["at 1s loss 1%"],
+        )
+        .ended(status);
+    }
+}
+
+#[test]
+fn the_sandbox_says_that_it_ignores_the_limits_of_a_header() {
+    let workspace = Workspace::with(
+        "--[[\nBEGIN SPLAY RESOURCES RESERVATION\nmax_mem 2000000\nEND SPLAY RESOURCES RESERVATION\n]]",
+    );
+    for (line, warnings) in [
+        ("sim app.lua --sandbox", 1),
+        ("run app.lua --sandbox", 1),
+        ("sim app.lua --sandbox --memory 2MB", 0),
+        ("sim app.lua", 0),
+    ] {
+        let outcome = splay(&workspace, line, &[]).ended(0);
+        assert_eq!(outcome.err.matches("the header's `max_mem`").count(), warnings, "{line}: {outcome:?}");
+    }
+}
+
+#[test]
 fn an_unknown_key_of_an_experiment_points_to_arguments() {
     let workspace = Workspace::with(IDLE);
     for (line, expected) in [
@@ -175,6 +251,11 @@ fn an_unknown_key_of_an_experiment_points_to_arguments() {
             "fanout = [1, 2]",
             "e.toml:2: unknown key `fanout`; if it's a parameter of the program, put it under [arguments]",
         ),
+        (
+            "[parameters]\nfanout = [1, 2]",
+            "e.toml:2: the table of the program's parameters is called [arguments]",
+        ),
+        ("instance = [5, 10]", "did you mean `instances`?"),
         ("list_sise = 3", "did you mean `list_size`?"),
         ("duration = '1s'", "did you mean `for`?"),
         ("warmup = '1s'", "did you mean `warm_up`?"),

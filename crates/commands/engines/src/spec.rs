@@ -30,14 +30,13 @@ use splay_common::program_files::read_program;
 use splay_common::shell::shell_line;
 use splay_common::shipped::{describe, without_folder};
 use splay_common::snapshot;
-use splay_model::departure::{Cause, Departure};
 use splay_model::environment::Environment;
 use splay_model::groups::Groups;
 use splay_model::seed::Seed;
 use splay_report::RunDescription;
 use splay_reporters::instance_set::InstanceSet;
 use splay_reporters::views::MAX_VIEWS_WITHOUT_PLOT;
-use splay_reporters::warnings;
+use splay_reporters::warnings::warn_once;
 use splay_runtime::host::SandboxConfig;
 use splay_runtime::program::Program;
 use splay_viewer::{PageHead, Words, WordsError};
@@ -149,15 +148,10 @@ impl<E: Engine> RunSpec<E> {
     pub fn warn_of_unused_size(&self, churn: Option<&ExpandedChurn>) {
         let (size, Some(nodes)) = (self.common.size, churn.map(|churn| churn.trace.nodes())) else { return };
         if self.common.churn.is_none() && size > 1 && size != nodes {
-            let text = format!(
+            warn_once(&format!(
                 "-n {size} has no effect, because the --faults file starts its own {nodes} nodes; \
                  to add those of -n, pass the script with --churn"
-            );
-            let warning = Departure::warning(Cause::Request, text);
-            // An experiment resolves a spec for each run.
-            if !warnings::of_command().contains(&warning) {
-                warnings::tell(&warning);
-            }
+            ));
         }
     }
 
@@ -170,12 +164,21 @@ impl<E: Engine> RunSpec<E> {
     }
 
     /// Without `--ports`, gives the instances the ports that the program's header asks a testbed for. A recorded run keeps its own.
-    pub fn take_ports_from_header(&mut self) {
+    /// Warns about the header's limits, which `--sandbox` doesn't apply.
+    pub fn read_header(&mut self) {
         // A pipe can be read only once, and a missing program is reported when it's loaded.
-        if self.common.ports.is_none() && self.files.is_none() && snapshot::locate(&self.common.app).is_file()
-        {
-            let source = read_program(&self.common.app).unwrap_or_default();
-            self.common.ports = header::ports(&source);
+        if self.files.is_some() || !snapshot::locate(&self.common.app).is_file() {
+            return;
+        }
+        let source = read_program(&self.common.app).unwrap_or_default();
+        self.common.ports = self.common.ports.or(header::ports(&source));
+        for (key, name) in header::limits(&source) {
+            let is_replaced = name == "max_memory_bytes" && self.common.max_memory_bytes.is_some();
+            if self.common.sandbox && !is_replaced {
+                warn_once(&format!(
+                    "--sandbox applies a job's default limit, but a testbed would apply the header's `{key}`"
+                ));
+            }
         }
     }
 

@@ -201,6 +201,15 @@ pub fn check_keys(experiment: &Experiment, cli: &dyn CommandLine) -> Result<(), 
             format!("`{}` is set by `splay experiment` itself: write seeds in `seeds`", factor.name);
         return Err(wrong(experiment, factor, message));
     }
+    // `--instance` only filters the output, which an experiment doesn't show.
+    let mut factors = examples.iter().map(Example::factor);
+    if let Some(factor) = factors.find(|factor| factor.role == Role::Option && factor.name == "instance") {
+        return Err(wrong(
+            experiment,
+            factor,
+            "unknown key `instance` (did you mean `instances`?)".to_owned(),
+        ));
+    }
     for engine in engines(experiment) {
         check_engine(experiment, engine, &examples, cli)?;
     }
@@ -253,6 +262,10 @@ fn check_unknown_keys(
         factor.name
     );
     Err(wrong(experiment, factor, message))
+}
+
+pub fn is_top_level_key(name: &str, engine: Engine, cli: &dyn CommandLine) -> bool {
+    OWN_KEYS.contains(&name) || cli.options_of(engine.command()).contains(&name.replace('_', "-"))
 }
 
 /// Names all keys that only other engines have.

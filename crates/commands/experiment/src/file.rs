@@ -157,6 +157,11 @@ impl Experiment {
                         experiment.factors.push(Factor::read(lines, key, value, Role::Argument)?);
                     }
                 }
+                "parameters" if value.get_ref().is_table() => {
+                    return Err(
+                        lines.error(line, "the table of the program's parameters is called [arguments]")
+                    );
+                }
                 "groups" if value.get_ref().is_table() => {
                     for (key, value) in table("[groups]")? {
                         experiment.factors.push(Factor::read(lines, key, value, Role::Group)?);

@@ -10,7 +10,7 @@ use splay_common::program_files::{ProgramFiles, data_files_below, read_data, rea
 use splay_common::shipped;
 use splay_engines::input::traces;
 use splay_machines::Identity;
-use splay_model::script::Script;
+use splay_model::script::{Script, split_rules};
 use splay_model::seed::Seeding;
 
 use crate::check::CommandLine;
@@ -337,7 +337,7 @@ fn keep_input(
     } else if option == SENT_FILE && file.is_dir() {
         (checksums(&file)?, Some("sha256".to_owned()), Some(PathBuf::from(&level.value)))
     } else if is_script && level.value.contains(char::is_whitespace) {
-        (format!("{}\n", level.value.trim()).into_bytes(), Some(option.to_owned()), None)
+        (format!("{}\n", split_rules(level.value.trim())).into_bytes(), Some(option.to_owned()), None)
     } else if is_script {
         let message = format!("`{option}`: no such file: {}", file.display());
         return Err(Failure::Options { path: experiment.to_owned(), line, message });

@@ -10,7 +10,7 @@ use splay_common::failure::Failure;
 use splay_common::pool::own_command;
 use splay_common::temporary::TemporaryFolder;
 
-use crate::check::{examples, wrong};
+use crate::check::{examples, is_top_level_key, wrong};
 use crate::factor::{Factor, Role, Setting};
 use crate::loaded::Loaded;
 use crate::plan::{PlannedRun, option_word};
@@ -136,7 +136,13 @@ impl Loaded {
             let factors = &self.experiment.factors;
             let sets = factors.iter().flat_map(|factor| &factor.levels).flat_map(|level| &level.sets);
             if let Some(factor) = factors.iter().chain(sets).find(is_refused) {
-                return Err(wrong(&self.experiment, factor, message));
+                let is_key = is_top_level_key(&factor.name, run.engine, self.cli);
+                let hint = if is_key {
+                    "; if you mean the experiment's key, move it above the first table"
+                } else {
+                    ""
+                };
+                return Err(wrong(&self.experiment, factor, message + hint));
             }
         }
         Ok(())

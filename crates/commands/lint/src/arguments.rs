@@ -2,13 +2,23 @@
 //! fills in missing ones with nil.
 
 use crate::calls::{RPC_MODULES, is_remote_call};
-use crate::tree::{Call, Expr, ExprKind, each_expr, each_index};
+use crate::tree::{Call, Expr, ExprKind, Stat, StatKind, each_expr, each_index, each_stat};
 use crate::types::{ANY_NUMBER, ANY_TABLE, UNKNOWN};
 use crate::{Finding, FindingKind, View};
 
 /// Common modules that have no methods, besides the modules for remote calls.
-const PLAIN_MODULES: [&str; 6] =
-    ["math", "table", "splay.check", "splay.events", "splay.messages", "splay.misc"];
+const PLAIN_MODULES: [&str; 10] = [
+    "math",
+    "table",
+    "splay.check",
+    "splay.cli",
+    "splay.dht",
+    "splay.events",
+    "splay.groups",
+    "splay.measure",
+    "splay.messages",
+    "splay.misc",
+];
 
 pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
     each_expr(&view.chunk.body, |expr| {
@@ -17,6 +27,24 @@ pub fn check(view: &View<'_>, findings: &mut Vec<Finding>) {
             findings.extend(checks.iter().find_map(|check| check(view, call)));
         }
     });
+    each_stat(&view.chunk.body, |stat| findings.extend(handler_as_method(view, stat)));
+}
+
+/// Finds `function messages.on:kind(from)`.
+fn handler_as_method(view: &View<'_>, stat: &Stat) -> Option<Finding> {
+    let StatKind::Assign(targets, values) = &stat.kind else { return None };
+    let (ExprKind::Index(table, kind), ExprKind::Function(handler)) =
+        (&targets.first()?.kind, &values.first()?.kind)
+    else {
+        return None;
+    };
+    if !view.names.is_handlers(table) || view.chunk.locals[*handler.parameters.first()?].name != "self" {
+        return None;
+    }
+    let message = "this handler receives the sender as `self`, so its other parameters are shifted";
+    let hint =
+        format!("define it with a dot: `function {}.{}(from, ...)`", view.text_of(table)?, kind.text()?);
+    Some(Finding::new(stat.at, FindingKind::Arguments, message, hint))
 }
 
 /// Finds `object.method(1)` for a method that needs its `self`.

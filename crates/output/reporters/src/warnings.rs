@@ -70,6 +70,13 @@ pub fn warn(text: &str) {
     tell(&Departure::warning(Cause::Request, text));
 }
 
+/// Like [`warn`], for code that a command may run many times, such as for each run of an experiment.
+pub fn warn_once(text: &str) {
+    if !of_command().contains(&Departure::warning(Cause::Request, text)) {
+        warn(text);
+    }
+}
+
 /// [Tells](tell) a note about them.
 pub fn note(text: &str) {
     tell(&Departure::note(Cause::Request, text));

@@ -41,10 +41,13 @@ fn lacks_action(experiment: &clap::Command, words: &[OsString]) -> bool {
     let is_action = |word: &OsString| word == "help" || experiment.find_subcommand(word).is_some();
     let is_experiment =
         |word: &OsString| word.as_bytes().ends_with(b".toml") || word.as_bytes().contains(&b'/');
-    // Any other word in the action's place is more likely a misspelt action.
-    let starts_well =
-        words.first().is_some_and(|word| is_experiment(word) || word.as_bytes().starts_with(b"--"));
-    starts_well && words.iter().any(is_experiment) && !words.iter().any(is_action)
+    match words.first() {
+        Some(option) if option.as_bytes().starts_with(b"-") => {
+            words.iter().any(is_experiment) && !words.iter().any(is_action)
+        }
+        // Any other word in the action's place is more likely a misspelt action.
+        first => first.is_some_and(is_experiment),
+    }
 }
 
 fn join_faults(words: &mut Vec<OsString>) -> Result<(), Failure> {

@@ -82,6 +82,10 @@ fn choose_mode_of_experiments(folder: &std::path::Path, mode: &str) {
     }
 }
 
+fn is_run_identifier(word: &str) -> bool {
+    word.strip_suffix(':').is_some_and(|id| id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
 /// Removes the mode itself, real times and the names of results folders. Virtual times and recordings' hashes remain.
 fn comparable(output: &str) -> Vec<String> {
     const REAL_SECONDS_COLUMN: usize = 3;
@@ -95,10 +99,8 @@ fn comparable(output: &str) -> Vec<String> {
         let line = line.replace(" --lua-states shared", "").replace(" --lua-states separate", "");
         let mut words: Vec<&str> = line.split([' ', '/']).filter(|word| !word.is_empty()).collect();
         words.retain(|word| !transcript::is_run_folder(word));
-        if let ["splay:", "warning", "in", "run", id, ..] = &mut words[..] {
-            // A run's identifier is a hash of its options, including the mode.
-            *id = "ID:";
-        }
+        // A run's identifier is a hash of its options, including the mode.
+        words.retain(|word| !is_run_identifier(word));
         if is_in_table_of_seeds && words.first().is_some_and(|seed| seed.parse::<u64>().is_ok()) {
             words.remove(REAL_SECONDS_COLUMN);
         } else {
@@ -111,13 +113,8 @@ fn comparable(output: &str) -> Vec<String> {
 
 /// Returns the number of blocks that were compared.
 fn compare(page: &Page) -> Result<usize, String> {
-    let (separate, shared) = std::thread::scope(|scope| {
-        let separate = scope.spawn(|| simulate(page, "separate"));
-        let shared = simulate(page, "shared");
-        (separate.join().unwrap(), shared)
-    });
-    let separate = separate?;
-    for ((line, one), (_, other)) in separate.iter().zip(shared?) {
+    let (separate, shared) = (simulate(page, "separate")?, simulate(page, "shared")?);
+    for ((line, one), (_, other)) in separate.iter().zip(shared) {
         if comparable(one) != comparable(&other) {
             return Err(format!("{}:{line}: separate:\n{one}--- shared:\n{other}", page.path.display()));
         }

@@ -228,7 +228,10 @@ impl<'a> Attempt<'a> {
 /// Recognises a colon in a call to a module's function, and a dot in a call to a string's method.
 fn wrong_separator(message: &str, line: &str) -> Option<String> {
     let quoted = |start: &str, end: &str| Some(message.split_once(start)?.1.split_once(end)?.0);
-    if let Some(name) = quoted("calling '", "' on bad self") {
+    // Only the functions that are written in C know that they were called as methods.
+    let after_colon =
+        || quoted("bad argument #1 to '", "'").filter(|name| line.contains(&format!(":{name}")));
+    if let Some(name) = quoted("calling '", "' on bad self").or_else(after_colon) {
         let owner = owner_of(line, name)?;
         let function = format!("{owner}.{name}");
         return NAMES

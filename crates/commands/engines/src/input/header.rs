@@ -12,6 +12,25 @@
 /// Programs use both spellings.
 const NAMES: [&str; 2] = ["SPLAY RESSOURCES RESERVATION", "SPLAY RESOURCES RESERVATION"];
 
+/// Keys of the original SPLAY, each with today's name.
+pub const OLD_KEYS: &[(&str, &str)] = &[
+    ("nb_splayds", "instances"),
+    ("args", "arguments"),
+    ("env", "environment"),
+    ("scheduler_description", "churn"),
+    ("network_nb_ports", "ports"),
+    ("splayds_as_job", "same_nodes_as"),
+    ("hostmasks", "hosts"),
+    ("localization", "countries"),
+    ("max_mem", "max_memory_bytes"),
+    ("disk_max_size", "max_disk_bytes"),
+    ("disk_max_files", "max_files"),
+    ("disk_max_file_descriptors", "max_file_descriptors"),
+    ("network_max_send", "max_send_bytes"),
+    ("network_max_receive", "max_receive_bytes"),
+    ("network_max_sockets", "max_sockets"),
+];
+
 pub struct Entry<'a> {
     pub line: usize,
     pub key: &'a str,
@@ -65,6 +84,13 @@ pub fn ports(source: &[u8]) -> Option<u16> {
     let entries = entries(source).ok()?;
     let last = entries.iter().rfind(|entry| ["ports", "network_nb_ports"].contains(&entry.key))?;
     last.value.parse().ok().filter(|&ports| ports > 1)
+}
+
+/// The keys with which a header limits an instance's resources, each as it's written and under today's name.
+pub fn limits(source: &[u8]) -> Vec<(&str, &'static str)> {
+    let limits = || OLD_KEYS.iter().filter(|(_, name)| name.starts_with("max_"));
+    let named = |key| limits().find(|(old, name)| [*old, *name].contains(&key)).map(|(_, name)| (key, *name));
+    entries(source).unwrap_or_default().iter().filter_map(|entry| named(entry.key)).collect()
 }
 
 fn contains(line: &[u8], text: &str) -> bool {

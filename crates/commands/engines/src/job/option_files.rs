@@ -16,26 +16,8 @@ use splay_reporters::warnings;
 use super::flags::{SubmissionFlags, flag, flag_words};
 use super::options::JobOptions;
 use super::options::values::{CONTINENTS, switch, whole};
+use crate::input::header::OLD_KEYS;
 use crate::input::options::Options;
-
-/// Keys of the original SPLAY, each with today's name.
-pub const OLD_KEYS: &[(&str, &str)] = &[
-    ("nb_splayds", "instances"),
-    ("args", "arguments"),
-    ("env", "environment"),
-    ("scheduler_description", "churn"),
-    ("network_nb_ports", "ports"),
-    ("splayds_as_job", "same_nodes_as"),
-    ("hostmasks", "hosts"),
-    ("localization", "countries"),
-    ("max_mem", "max_memory_bytes"),
-    ("disk_max_size", "max_disk_bytes"),
-    ("disk_max_files", "max_files"),
-    ("disk_max_file_descriptors", "max_file_descriptors"),
-    ("network_max_send", "max_send_bytes"),
-    ("network_max_receive", "max_receive_bytes"),
-    ("network_max_sockets", "max_sockets"),
-];
 
 /// Keys of the original SPLAY that have no effect, and the reason.
 const OBSOLETE: &[(&str, &str)] = &[

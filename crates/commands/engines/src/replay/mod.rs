@@ -84,6 +84,8 @@ Exit status:
 #[command(after_long_help = EXAMPLES)]
 pub struct ReplayArgs {
     /// A recording made by `splay sim --record`, or the results folder of a simulation, hunt or exploration.
+    ///
+    /// If the folder has no recording, SPLAY first simulates the run again.
     #[arg(value_name = "FILE", value_hint = ValueHint::AnyPath)]
     pub file: PathBuf,
     /// Stop at this virtual time and open a prompt.

@@ -167,7 +167,7 @@ impl LocalSpec {
         self.warn_of_unused_size(churn);
         self.set_nodes(nodes, groups);
         if self.common.sandbox || is_remote {
-            self.take_ports_from_header();
+            self.read_header();
         }
         self.common.fill_defaults();
         if self.common.churn.is_some() {

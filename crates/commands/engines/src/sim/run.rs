@@ -269,7 +269,9 @@ fn repeat_message(spec: &SimSpec, stopped: Duration, tail: &[&Entry]) -> String 
     let mut text = String::new();
     if !tail.is_empty() {
         text.push_str("splay: last events:\n");
-        tail.iter().for_each(|entry| text.push_str(&format!("{}\n", format_event(entry))));
+        for entry in tail {
+            text.push_str(&format!("{}\n", format_event(entry)));
+        }
     }
     let words = spec.command_line_with(&["--record".to_owned(), format!("{}.rec", spec.name)]);
     text.push_str(&format!(

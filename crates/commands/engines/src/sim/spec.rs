@@ -166,7 +166,7 @@ impl SimSpec {
             return Err(Failure::Usage(text.into()));
         }
         if self.common.sandbox {
-            self.take_ports_from_header();
+            self.read_header();
         }
         self.count_instances()?;
         check_pins(&self.groups, self.engine.topology(), false)?;

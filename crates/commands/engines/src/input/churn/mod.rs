@@ -122,6 +122,9 @@ pub fn read_script(value: &Path) -> Result<(&Path, String), Failure> {
     }
 }
 
+/// Child processes get an inline script twice in one argument, which Linux limits to 128 KiB.
+const MAX_JOINED_BYTES: usize = 50_000;
+
 /// Joins scripts, each a file or text, into one inline script.
 pub fn join_scripts(values: &[PathBuf]) -> Result<String, Failure> {
     let mut parts = Vec::new();
@@ -138,7 +141,13 @@ pub fn join_scripts(values: &[PathBuf]) -> Result<String, Failure> {
         }
         parts.push(text.trim_end().to_owned());
     }
-    Ok(parts.join("\n"))
+    let joined = parts.join("\n");
+    if joined.len() > MAX_JOINED_BYTES {
+        return Err(Failure::Usage(
+            "the --faults scripts are too long to combine; put their rules in one file".into(),
+        ));
+    }
+    Ok(joined)
 }
 
 /// Parses a script. If the line of an error looks like a row of a table, the error names the command that reads tables.
