@@ -10,7 +10,9 @@ use std::{env, fs};
 use diffy::patch_set::{FileOperation, ParseOptions, PatchSet};
 
 /// Options of the C compiler.
-const OPTIONS: [&str; 3] = [
+const OPTIONS: [&str; 4] = [
+    // On ARM, GCC would fuse multiplications and additions, which rounds differently from build to build.
+    "-ffp-contract=off",
     // The watchdog's hook also interrupts code that the JIT compiler has compiled.
     "-DLUAJIT_ENABLE_CHECKHOOK",
     // Strings get no random identifiers, because keys.c hashes their contents instead.
