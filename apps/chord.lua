@@ -33,7 +33,7 @@ function M.new(settings)
   local N = rpc.serve -- the variables and functions that other nodes reach
   N.predecessor, N.successors = nil, { n }
   local finger, next_finger = {}, 2
-  local finger_id = {} -- finger[i].id, so that a search needn't read every finger
+  local finger_id = {} -- finger[i].id, for a faster search; only `fix_fingers` may add fingers
   local stranger -- a possible successor from `check_ring`
   local last_successor, calm_rounds = nil, 0
 

@@ -42,7 +42,7 @@ end
 function targets.benc(bytes)
   round_trip(benc, bytes)
   local is_valid, value = pcall(benc.decode, bytes)
-  collectgarbage "step"
+  collectgarbage() -- a shared state ignores "step"
   return is_valid and describe(value) or value
 end
 

@@ -116,7 +116,7 @@ pub struct Ctx {
     /// Requests, servers and timers that keep the program alive.
     pub(super) activities: Cell<u32>,
     /// The number of native timers. They don't keep the program alive.
-    pub(super) idle_natives: Cell<u32>,
+    pub(super) native_timer_count: Cell<u32>,
     /// Registry references of its loaded modules, and of the table in which library functions keep values; 0: not made yet.
     pub(super) modules: Cell<i32>,
     pub(super) own: Cell<i32>,
@@ -190,7 +190,7 @@ impl Ctx {
             level: Cell::new(0),
             clock: Cell::default(),
             activities: Cell::new(0),
-            idle_natives: Cell::new(0),
+            native_timer_count: Cell::new(0),
             modules: Cell::new(0),
             own: Cell::new(0),
             timers: RefCell::default(),
@@ -359,7 +359,7 @@ impl Ctx {
     }
 
     fn add_native_timer(&self, deadline: Duration, target: TimerTarget) {
-        self.idle_natives.set(self.idle_natives.get() + 1);
+        self.native_timer_count.set(self.native_timer_count.get() + 1);
         self.timers.borrow_mut().add(deadline, target);
     }
 

@@ -216,11 +216,11 @@ impl Ctx {
             match target {
                 TimerTarget::Native(slot) => {
                     let action = self.tasks().native_timers.borrow_mut().remove(slot as usize);
-                    self.idle_natives.set(self.idle_natives.get() - 1);
+                    self.native_timer_count.set(self.native_timer_count.get() - 1);
                     action(self);
                 }
                 TimerTarget::Function(function) => {
-                    self.idle_natives.set(self.idle_natives.get() - 1);
+                    self.native_timer_count.set(self.native_timer_count.get() - 1);
                     function(self);
                 }
                 TimerTarget::Thread(id) => self.timer_fired(id, timer),
@@ -324,13 +324,13 @@ impl Ctx {
     /// Time of the next run, if there is anything to wait for.
     fn next_wake(&self) -> Option<NextRun> {
         let timers = self.timers.borrow();
-        let waits = timers.live() > self.idle_natives.get() as usize || self.activities.get() > 0;
+        let waits = timers.live() > self.native_timer_count.get() as usize || self.activities.get() > 0;
         waits.then(|| timers.next_deadline().map_or(NextRun::Wake, NextRun::At))
     }
 
     /// Whether only messages can make the instance run again.
     pub(in crate::vm) fn waits_for_messages_alone(&self) -> bool {
-        !self.is_ready() && self.timers.borrow().live() <= self.idle_natives.get() as usize
+        !self.is_ready() && self.timers.borrow().live() <= self.native_timer_count.get() as usize
     }
 
     /// Returns the result of [`Ctx::run_pass`] if the pass would run nothing, as after most wakes.

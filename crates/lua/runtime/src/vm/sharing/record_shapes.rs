@@ -114,7 +114,7 @@ impl RecordShapes {
         let entries = unsafe { (*template.table().expect("it is a table")).nodes() };
         assert!(entries.len() <= MAX_FIELDS, "the table was created with room for all its keys");
         let layout = std::array::from_fn(|entry| Some(entries.get(entry)?.value.number()? as u8));
-        // SAFETY: there is a place for each index of `known`.
+        // SAFETY: there is a place for each index of `known`, and `new_places` explains why it needs no write barrier.
         unsafe { self.templates.add(place).write(template) };
         stack.pop(1);
         self.known[place].set((*shape, Some(layout)));
