@@ -36,6 +36,13 @@ print("staying")
 events.run(function() messages.every(0.5, function() messages.broadcast(messages.nodes(), "hello") end) end)
 """
 
+BINDER = """
+require "splay.base"
+local bound = {}
+for extra = 0, 4 do bound[#bound + 1] = socket.bind(job.me.ip, job.me.port + extra) end
+print("bound " .. #bound)
+"""
+
 # The machines have no systemd.
 SYSTEMCTL = """#!/bin/sh
 echo "$1" >>/tmp/systemctl.log
@@ -137,6 +144,11 @@ class Ssh(common.Machines):
         self.assertIn("ring correct", self.cluster.run(f"splay run chord -n 3 {self.on} --network 10.78.0.0/24"))
         output = self.cluster.run(f"splay up {self.on} --network 10.99.0.0/24", status=14)
         self.assertRegex(output, "node1: .*no address in 10.99.0.0/24, only .*10.78.0.11")
+
+    def test_instances_get_the_ports_that_they_ask_for(self):
+        self.cluster.write("binder.lua", BINDER)
+        output = self.cluster.run(f"splay run binder.lua -n 6 --ports 3 {self.on}")
+        self.assertEqual(output.count("bound 3"), 6, output)
 
     def test_results_under_churn_are_those_of_a_local_run(self):
         self.cluster.write("day.trace", "0 2 3\n0\n1\n")
