@@ -165,7 +165,8 @@ subjects! {
     splitstream + planted_bugs: Subject {
         limits: ONE_ORIGINAL,
         ..application("apps/splitstream.lua", &[
-            patched("a restart is not repaired", "      repair(open)\n", "", &["starts again", "\"incomplete\""]),
+            // The blocks are missing either at the node that restarts, or at one below it in a tree.
+            patched("a restart is not repaired", "      repair(open)\n", "", &["starts again|} until ", "\"incomplete\""]),
         ])
     },
     splitstream_under_loss + planted_bugs: Subject {

@@ -39,7 +39,7 @@ subjects! {
     register_with_a_small_quorum + planted_bugs: Subject { max_events: 5, ..protocol(
         "crates/commands/cli/tests/hunt/register.lua",
         &["-n", "4", "--for", "20s", "--sandbox"],
-        &[switched("quorum", &["keep(", ": put(", "fetch -> ", ": get("])],
+        &[switched("quorum", &["keep(", ": put(", "fetch(\"key 0\") -> ", ": get("])],
     ) },
     register + planted_bugs: protocol(
         "crates/commands/cli/tests/hunt/register.lua",
