@@ -99,6 +99,16 @@ fn jitter_is_not_taken_for_loss() {
     }
 }
 
+/// In these runs, some repairs are lost while nothing else is in flight.
+#[test]
+#[ignore = "full tier: slow"]
+fn the_next_message_reveals_a_lost_repair() {
+    let network = "--bandwidth=5167510875bps --latency=0.392ms --loss=0.368% --queueing=fair";
+    let command = format!("sim app.lua -n52 --for=1h {network} -- bytes=42094 count=95 gap=0.007157");
+    let ratio = compare(&command, 26, 1000..1003);
+    assert!((0.8..1.25).contains(&ratio), "{ratio}");
+}
+
 #[test]
 fn there_is_no_cliff_at_the_largest_datagram() {
     let [below, above] = [60_000, 70_000].map(|bytes| {

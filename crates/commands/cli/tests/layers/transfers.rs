@@ -245,6 +245,21 @@ fn megabytes_arrive_at_heavy_loss() {
     }
 }
 
+/// A few messages are lost all the same, because a long burst at their very start looks like an outage.
+#[test]
+#[ignore = "full tier: slow"]
+fn bursts_on_a_long_path_are_not_taken_for_a_dead_receiver() {
+    let workspace = Workspace::with(include_str!("like_tcp.lua"));
+    workspace.write("f", "at 0s loss 10% in bursts of 4");
+    let arrivals = |seed| {
+        let command =
+            format!("sim app.lua -n40 --for=5h --seed={seed} --faults=f --latency=1.5s -- bytes=1e6");
+        splay(&workspace, &command).ended(0).lines().len()
+    };
+    let arrived: usize = (1..=8).map(arrivals).sum();
+    assert!(arrived >= 152, "{arrived} of 160");
+}
+
 #[test]
 fn traces_show_the_contents_of_a_message_in_parts() {
     let workspace = Workspace::with(COPY);

@@ -44,7 +44,11 @@ impl Window {
         let window =
             MAX_BYTES_IN_FLIGHT.min(self.congestion.window() as usize * SEGMENT_BYTES + self.spare_bytes);
         let least = if in_flight == 0 { SEGMENT_BYTES } else { 0 };
-        window.saturating_sub(in_flight).min(self.recovery_credit.unwrap_or(usize::MAX)).max(least)
+        // A loss may only be found after the last acknowledgement, when no more credit will come. If the repair is lost too, a second
+        // packet reveals that long before a timeout.
+        let credit =
+            self.recovery_credit.unwrap_or(usize::MAX).max((2 * SEGMENT_BYTES).saturating_sub(in_flight));
+        window.saturating_sub(in_flight).min(credit).max(least)
     }
 
     /// Call it before sending after a pause, when nothing is in flight.

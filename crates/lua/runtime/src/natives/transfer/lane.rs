@@ -333,9 +333,14 @@ impl Lane {
             self.end(0);
         }
         if self.probe_deadline(window).is_some_and(|due| due <= now) {
+            // After the first, a second copy makes it unlikely that random loss looks like a dead receiver. A burst of losses lasts for
+            // a number of packets, so a receiver that has answered gets two for each second of waiting, however long the path is.
+            let seconds =
+                if self.heard_at > 0 { (now - self.sent_at.max(self.heard_at)) / SECOND } else { 0 };
+            let copies =
+                if self.timeouts == 0 { 1 } else { 2 * seconds.clamp(1, MAX_PROBE_INTERVAL.1 / SECOND) };
             (self.timeouts, self.sent_at) = (self.timeouts + 1, now);
-            // After the first, a second copy makes it unlikely that random loss looks like a dead receiver.
-            (0..self.timeouts.min(2)).for_each(|_| self.probe(now, 0, out));
+            (0..copies).for_each(|_| self.probe(now, 0, out));
         }
         has_loss
     }
