@@ -132,7 +132,7 @@ function M.start(log, disk, cluster, leader)
   return {
     add = function(server)
       if server == job.position or pipes[server] then return end
-      pipes[server] = { first = 1, last = 0, window = window.new(p.window, 1, true) }
+      pipes[server] = { first = 1, last = 0, window = window.new(p.window) }
       update(server, pipes[server])
     end,
     wake = function()

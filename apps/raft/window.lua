@@ -46,9 +46,8 @@ end
 
 ---@param max_size integer
 ---@param min_size integer?
----@param doubles boolean? until the first queue, so that a new leader soon fills a long path
 ---@return raft.Window
-function M.new(max_size, min_size, doubles)
+function M.new(max_size, min_size)
   min_size = min_size or 1
   local window = { size = min_size }
   local shortest_after = track_shortest()
@@ -61,12 +60,11 @@ function M.new(max_size, min_size, doubles)
 
   ---@param queued number calls
   local function resize(queued)
-    doubles = doubles and queued < GROW_BELOW
     if queued > SHRINK_ABOVE then
       local size = math.min(window.size, most_in_flight) - math.ceil(queued / 2)
       window.size = math.max(min_size, size)
     elseif queued < GROW_BELOW and 2 * most_in_flight > window.size then
-      window.size = math.min(max_size, doubles and 2 * window.size or window.size + 1)
+      window.size = math.min(max_size, window.size + 1)
     end
   end
 
