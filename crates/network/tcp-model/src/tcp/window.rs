@@ -30,6 +30,9 @@ pub struct Window {
     recovery_began: Nanos,
     /// Until a later packet has arrived, only as many bytes may leave as get acknowledged (RFC 6937). This is their balance.
     recovery_credit: Option<usize>,
+    /// The bytes that may be in flight even without credit. TCP starts recovery at the third acknowledgement after a loss, and the
+    /// following ones pay for a second packet, which reveals a lost repair. Here they have all come before the loss is found.
+    least_in_recovery: usize,
     /// Acknowledged bytes that don't make up a whole segment yet.
     spare_bytes: usize,
     /// The same for lost bytes.
@@ -44,10 +47,8 @@ impl Window {
         let window =
             MAX_BYTES_IN_FLIGHT.min(self.congestion.window() as usize * SEGMENT_BYTES + self.spare_bytes);
         let least = if in_flight == 0 { SEGMENT_BYTES } else { 0 };
-        // A loss may only be found after the last acknowledgement, when no more credit will come. If the repair is lost too, a second
-        // packet reveals that long before a timeout.
         let credit =
-            self.recovery_credit.unwrap_or(usize::MAX).max((2 * SEGMENT_BYTES).saturating_sub(in_flight));
+            self.recovery_credit.unwrap_or(usize::MAX).max(self.least_in_recovery.saturating_sub(in_flight));
         window.saturating_sub(in_flight).min(credit).max(least)
     }
 
@@ -106,8 +107,8 @@ impl Window {
     }
 
     /// A stream fills its segments, whereas each message ends with a short packet. So that those don't multiply the losses, each
-    /// counts in proportion to its size.
-    pub fn on_lost(&mut self, now: Nanos, sent_at: Nanos, bytes: usize) {
+    /// counts in proportion to its size. The newest packet that has arrived is `distance` packets ahead of this one.
+    pub fn on_lost(&mut self, now: Nanos, sent_at: Nanos, bytes: usize, distance: u64) {
         if sent_at < self.recovery_began {
             return;
         }
@@ -115,6 +116,7 @@ impl Window {
         if self.lost_bytes >= PART_BYTES {
             (self.lost_bytes, self.recovery_began) = (self.lost_bytes - PART_BYTES, now);
             self.recovery_credit = Some(SEGMENT_BYTES);
+            self.least_in_recovery = if distance > 3 { 2 * SEGMENT_BYTES } else { 0 };
             self.reordering -= self.reordering / 8;
             self.congestion.lower_threshold();
             self.congestion.set_window(self.congestion.threshold());

@@ -320,7 +320,12 @@ impl Lane {
             if packet.bytes > 0 {
                 self.bytes_in_flight -= usize::from(packet.bytes);
                 self.lost.push_back(packet.part);
-                window.on_lost(now, packet.sent_at, packet.bytes.into());
+                window.on_lost(
+                    now,
+                    packet.sent_at,
+                    packet.bytes.into(),
+                    self.newest_acknowledged + 1 - self.first_packet,
+                );
             }
         }
         let has_loss = self.lost.len() > lost_before;
