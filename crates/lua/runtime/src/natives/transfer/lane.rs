@@ -345,7 +345,9 @@ impl Lane {
             let copies =
                 if self.timeouts == 0 { 1 } else { 2 * seconds.clamp(1, MAX_PROBE_INTERVAL.1 / SECOND) };
             (self.timeouts, self.sent_at) = (self.timeouts + 1, now);
-            (0..copies).for_each(|_| self.probe(now, 0, out));
+            for _ in 0..copies {
+                self.probe(now, 0, out);
+            }
         }
         has_loss
     }
