@@ -6,12 +6,15 @@
 --
 -- So the window estimates how many of its calls sit in queues, as TCP Vegas does: with 10 calls in
 -- flight and replies that take 5% longer than the shortest round trip, it's half a call. It grows
--- by one while that number is small, and gives up the calls that would only queue.
+-- by one while that number is small, and gives up the calls that would only queue. A new leader
+-- would need seconds to fill a long path that way, so until a call is late, longer round trips get
+-- larger steps, as in TCP Hybla. Doubling the window would make PBFT's first loss more costly.
 local misc = require "splay.misc"
 
 local M = {}
 
 local GROW_BELOW, SHRINK_ABOVE = 0.3, 0.8 -- calls in queues
+local STEP_SECONDS = 0.1 -- a new window grows by at least one call in this time
 local PERIOD_SECONDS = 2 -- between two decisions whether the network has become slower
 local STEADY, SLOWER = 1.1, 1.5 -- factors between the shortest round trips of periods
 
@@ -51,7 +54,7 @@ function M.new(max_size, min_size)
   min_size = min_size or 1
   local window = { size = min_size }
   local shortest_after = track_shortest()
-  local reset_at, reset_seconds = 0, 0
+  local reset_at, reset_seconds, was_late = 0, 0, false
   -- A round has as many replies as the window has calls. Only the fastest counts, because jitter
   -- and retransmissions delay some replies, but a queue delays them all.
   local replies, fastest, most_in_flight = 0, math.huge, 0
@@ -59,12 +62,13 @@ function M.new(max_size, min_size)
   function window.is_held() return math.abs(misc.time() - reset_at) < reset_seconds end
 
   ---@param queued number calls
-  local function resize(queued)
+  ---@param step integer
+  local function resize(queued, step)
     if queued > SHRINK_ABOVE then
       local size = math.min(window.size, most_in_flight) - math.ceil(queued / 2)
       window.size = math.max(min_size, size)
     elseif queued < GROW_BELOW and 2 * most_in_flight > window.size then
-      window.size = math.min(max_size, window.size + 1)
+      window.size = math.min(max_size, window.size + step)
     end
   end
 
@@ -73,11 +77,13 @@ function M.new(max_size, min_size)
   ---@param is_alone boolean the leader had at most one command under way
   function window.record_success(seconds, in_flight, is_alone)
     local shortest = shortest_after(seconds, is_alone)
+    was_late = was_late or in_flight * (seconds - shortest) > GROW_BELOW * seconds
     if window.is_held() then return end
     replies, fastest = replies + 1, math.min(fastest, seconds)
     most_in_flight = math.max(most_in_flight, in_flight)
     if replies < window.size then return end
-    resize(fastest > 0 and most_in_flight * (1 - shortest / fastest) or 0)
+    local step = was_late and 1 or 1 + math.floor(shortest / STEP_SECONDS)
+    resize(fastest > 0 and most_in_flight * (1 - shortest / fastest) or 0, step)
     replies, fastest, most_in_flight = 0, math.huge, 0
   end
 

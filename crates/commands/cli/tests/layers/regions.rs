@@ -83,7 +83,7 @@ fn mean_latency(workspace: &Workspace, site: Option<&str>) -> f64 {
     values.iter().sum::<f64>() / values.len() as f64
 }
 
-fn compare_with_quorums(seeds: std::ops::Range<u64>) {
+fn compare_with_quorums(seeds: impl IntoIterator<Item = u64>) {
     let workspace = Workspace::with(PROGRAM);
     for seed in seeds {
         let mut random = SplitMix64::new(seed);
@@ -110,7 +110,8 @@ fn compare_with_quorums(seeds: std::ops::Range<u64>) {
 #[test]
 #[ignore = "full tier: slow"]
 fn each_site_waits_for_the_round_trips_of_a_quorum() {
-    compare_with_quorums(1..3);
+    // On the third map, the quorum is so far away that a slowly growing window outlasts the warm-up.
+    compare_with_quorums([1, 2, 33]);
 }
 
 #[test]
