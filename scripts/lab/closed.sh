@@ -77,15 +77,18 @@ IP
   closed_in outer ip -batch - <<<$'address add 198.51.100.1/24 dev eth0\nlink set eth0 up'
   closed_in inner ip -batch - <<<$'address add 10.0.0.2/24 dev eth0\nlink set eth0 up\nroute add default via 10.0.0.1'
   closed_in router tee /proc/sys/net/ipv4/ip_forward <<<1 >/dev/null
-  # Clients get random outer ports.
+  # Clients get random outer ports. The nodes' datagrams bypass connection tracking, which can change a source port when the first
+  # packets of both directions cross.
   closed_in router nft --file - <<'NFT'
 table ip nat {
-  chain arriving { type nat hook prerouting priority dstnat; iifname "wan" th dport 22000-22099 dnat to 10.0.0.2; }
-  chain leaving {
-    type nat hook postrouting priority srcnat
-    oifname "wan" udp sport 22000-22099 masquerade
-    oifname "wan" masquerade random
+  chain untracked_arriving {
+    type filter hook prerouting priority raw
+    iifname "wan" udp dport 22000-22099 notrack ip daddr set 10.0.0.2
+    iifname "lan" udp sport 22000-22099 notrack
   }
+  chain untracked_leaving { type filter hook postrouting priority raw; oifname "wan" udp sport 22000-22099 ip saddr set 198.51.100.2; }
+  chain arriving { type nat hook prerouting priority dstnat; iifname "wan" tcp dport 22000-22099 dnat to 10.0.0.2; }
+  chain leaving { type nat hook postrouting priority srcnat; oifname "wan" meta l4proto { tcp, udp } masquerade to :32768-60999 random; }
 }
 NFT
 }
