@@ -1,5 +1,5 @@
---- Makes the conditions of `check.converges` that compare states. They read nothing of their
---- instance, so they are evaluated once for all.
+--- Compares the nodes' states for a `check.converges` without a condition. The comparison reads
+--- nothing of its instance, so it's evaluated once for all.
 local M = {}
 
 local MAX_SHOWN_BYTES = 200
@@ -56,7 +56,11 @@ local function part_of(node, field)
   if type(node.state) == "table" then return node.state[field] end
 end
 
-local function agree(nodes, field)
+-- If the nodes disagree, the reason is followed by the path to the difference, and the two nodes.
+---@param nodes table[]
+---@param field string?
+---@return boolean, string?, string?, integer?, integer?
+function M.agree(nodes, field)
   if not nodes[1] then return true end
   local first = part_of(nodes[1], field)
   for i = 2, #nodes do
@@ -73,19 +77,6 @@ local function agree(nodes, field)
     end
   end
   return first ~= nil or not field, field and "no instance exposes `" .. field .. "`"
-end
-
-local conditions = {}
-
--- Returns a condition over nodes: the same function for the same name and field. If the condition
--- fails, its reason is followed by the path to the difference, and the two nodes.
----@param name string
----@param field string?
----@return fun(nodes: table[]): boolean, string?, string?, integer?, integer?
-function M.condition(name, field)
-  local key = name .. "\0" .. (field or "")
-  conditions[key] = conditions[key] or function(nodes) return agree(nodes, field) end
-  return conditions[key]
 end
 
 M.shown, M.step_to, M.part_of = shown, step_to, part_of

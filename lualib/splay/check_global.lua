@@ -289,6 +289,10 @@ local function condition_for(name, goal)
   return goals[key].condition
 end
 
+-- The runtime hashes everything that a condition reads after each step, so it gets small stand-ins
+-- for the built-in conditions.
+local stand_ins = {} ---@type table<string, function>
+
 ---@param name string
 ---@param within number
 ---@param goal string|function|nil
@@ -306,29 +310,28 @@ function M.converge(name, within, goal)
       report(name, allowed, true, false, held)
     end, "goal")
   end
-  local condition = require("splay.check_agreement").condition(name, goal)
+  local key = table.concat({ name, "agreement", goal or nil }, "\0")
+  stand_ins[key] = stand_ins[key] or function() return key end
+  local agree = require("splay.check_agreement").agree
   -- Before the deadline, `nodes` only lists the nodes that have just got their first state.
-  start(name, within, condition, function(_, nodes)
+  start(name, within, stand_ins[key], function(_, nodes)
     note_groups(nodes)
     local allowed = core.allowed_time(name)
     if not allowed or not nodes[1] or report_stuck_replica(name, allowed, nodes) then return end
     local members = without_clients(name, (split(nodes, true)))
     report_coverage("converges", name, nodes, members)
-    local held, reason, path, one, other = condition(members)
+    local held, reason, path, one, other = agree(members, goal)
     report(name, allowed, #members > 1, held, reason, path, one, other)
     return held
   end, "agreement", goal)
 end
-
-local stand_ins = {} ---@type table<string, function>
 
 ---@param name string
 ---@param within number
 ---@param sort "set"|"counter"
 ---@param field string?
 function M.track(name, within, sort, field)
-  local key = table.concat({ name, sort, field }, "\0")
-  -- The runtime hashes everything that a condition reads after each step, so it gets a stand-in.
+  local key = table.concat({ name, sort, field or nil }, "\0")
   stand_ins[key] = stand_ins[key] or function() return key end
   local condition, ledger = require("splay.check_updates").condition(sort, field)
   local first_replica, is_replicated

@@ -54,3 +54,20 @@ fn a_field_is_violated_exactly_when_an_equivalent_function_is() {
     }
     assert!(0 < violations && violations < SEEDS, "{violations} of {SEEDS} runs have a violation");
 }
+
+#[test]
+fn false_in_place_of_a_field_means_the_whole_state() {
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+local check = require "splay.check"
+check.expose(function() return job.position == 1 and { "stray" } or {} end)
+check[arg[1]]("whole", 1, false)
+events.run(function() events.sleep(3) end)
+"#,
+    );
+    for check in ["converges", "set"] {
+        Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "2", "--", check]));
+        let events = workspace.result("events.jsonl");
+        assert!(events.lines().any(|line| line.contains("violated") && line.contains("stray")), "{events}");
+    }
+}
