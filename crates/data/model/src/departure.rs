@@ -68,7 +68,7 @@ pub enum DepartureKind {
     /// Requests that a measure of latencies leaves out.
     FailedRequests,
     UnfinishedRequests,
-    /// Messages couldn't be sent, or had no handler.
+    /// Messages couldn't be sent, were abandoned, or had no handler.
     DroppedMessages,
     /// Samples, reports or files didn't arrive.
     MissingResults,

@@ -131,7 +131,7 @@ pub fn of_runs(runs: impl Iterator<Item = (String, Vec<Departure>)>, noun: &str)
         for departure in departures {
             let subject = match departure.kind {
                 // The text has counts, which differ from run to run.
-                DepartureKind::DroppedMessages => String::new(),
+                DepartureKind::DroppedMessages if departure.asked.is_none() => String::new(),
                 _ => departure.asked.as_ref().unwrap_or(&departure.happened).clone(),
             };
             let group = groups.entry((departure.severity, departure.kind, subject)).or_default();

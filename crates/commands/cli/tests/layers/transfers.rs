@@ -261,6 +261,35 @@ fn bursts_on_a_long_path_are_not_taken_for_a_dead_receiver() {
 }
 
 #[test]
+fn a_run_reports_dropped_messages_if_a_large_one_does_not_arrive() {
+    let workspace = Workspace::with(include_str!("like_tcp.lua"));
+    let mut incomplete = 0;
+    for seed in 1..=24 {
+        let mut random = SplitMix64::new(seed);
+        let fault = match seed % 4 {
+            0 => "at 0s loss 1%".to_owned(),
+            1 => format!("at 0s loss 30% in bursts of {}", 4 + random.below(12)),
+            2 => format!("from 15s to {}s partition {{1}} from rest", 17 + random.below(50)),
+            _ => "at 15s crash {1} silently".to_owned(),
+        };
+        workspace.write("f", &fault);
+        let (latency, bytes) = (1 + random.below(1500), 2000 << random.below(6));
+        let command = format!(
+            "sim app.lua -n10 --for=1h --seed={seed} --faults=f --latency={latency}ms -- bytes={bytes}"
+        );
+        let is_complete = splay(&workspace, &command).ended(0).lines().len() == 5;
+        let summary = workspace.summary();
+        let mut departures = summary["departures"].as_array().into_iter().flatten();
+        let is_reported = departures.any(|departure| departure["kind"] == "dropped_messages");
+        // A message can arrive although its receipts don't.
+        assert!(is_complete || is_reported, "{command}, {fault}");
+        assert!(seed % 4 != 0 || !is_reported, "{command}, {fault}");
+        incomplete += u32::from(!is_complete);
+    }
+    assert!(incomplete >= 12, "{incomplete}");
+}
+
+#[test]
 fn traces_show_the_contents_of_a_message_in_parts() {
     let workspace = Workspace::with(COPY);
     splay(&workspace, "sim app.lua -n2 --for=1s --record=r -- 3000 1").ended(0);

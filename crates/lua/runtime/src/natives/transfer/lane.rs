@@ -44,11 +44,14 @@ pub enum Action {
     Written(usize),
     /// The transfer has ended before that.
     Dropped(usize),
+    /// The sender has given up on a message that was written, but not confirmed.
+    Abandoned,
 }
 
 pub struct Transfer {
     pub id: u64,
     pub order: Order,
+    pub is_abandoned: bool,
     /// The time and the lane's next packet number when it was queued.
     queued: (Nanos, u64),
     first_missing: u32,
@@ -145,7 +148,14 @@ impl Lane {
     /// Queues a payload, and returns its transfer's number.
     pub fn push(&mut self, now: Nanos, order: Order) -> u64 {
         let (id, queued) = (self.next_id, (now, self.next_packet()));
-        self.transfers.push_back(Transfer { id, order, queued, first_missing: 0, parts: VecDeque::new() });
+        self.transfers.push_back(Transfer {
+            id,
+            order,
+            is_abandoned: false,
+            queued,
+            first_missing: 0,
+            parts: VecDeque::new(),
+        });
         self.next_id += 1;
         id
     }
@@ -262,8 +272,13 @@ impl Lane {
             order.digest == 0 && at + OUTAGE.0 <= sent_at && packet + OUTAGE.1 <= number
         };
         while self.transfers.get(first).is_some_and(is_lost) {
-            self.end(first);
+            self.abandon(first);
         }
+    }
+
+    fn abandon(&mut self, index: usize) {
+        self.transfers[index].is_abandoned = true;
+        self.end(index);
     }
 
     pub fn end(&mut self, index: usize) {
@@ -332,10 +347,10 @@ impl Lane {
         self.fruitless_rounds += u32::from(has_loss && self.bytes_in_flight == 0);
         if self.fruitless_rounds >= MAX_FRUITLESS_ROUNDS && !self.is_empty() {
             self.fruitless_rounds = 0;
-            self.end(0);
+            self.abandon(0);
         }
         while self.expiry().is_some_and(|due| due <= now) {
-            self.end(0);
+            self.abandon(0);
         }
         if self.probe_deadline(window).is_some_and(|due| due <= now) {
             // After the first, a second copy makes it unlikely that random loss looks like a dead receiver. A burst of losses lasts for

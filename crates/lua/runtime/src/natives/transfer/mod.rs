@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use splay_drivers::driver::{Nanos, SocketId};
 use splay_drivers::real::perimeter::Perimeter;
+use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::transfer::{Body, Datagram, WANTS_RECEIPTS};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -78,6 +79,7 @@ fn with_sender<T>(cx: &Ctx, event: impl FnOnce(&mut Sender, Nanos) -> T) -> T {
                 cx.count_dequeued(kind, bytes, Dequeued::Written);
             }
             Action::Dropped(bytes) => cx.count_dequeued(kind, bytes, Dequeued::Dropped),
+            Action::Abandoned => note_abandoned(cx),
         }
     }
     if let Some(due) =
@@ -251,6 +253,14 @@ fn confirm(cx: &Ctx) {
     for (id, socket, to) in transfers.unconfirmed.borrow_mut().drain(..) {
         send(cx, socket, Some(Kind::RECEIPT), &transfers.receiver.borrow().receipt(id, None), to);
     }
+}
+
+fn note_abandoned(cx: &Ctx) {
+    cx.depart("abandoned message", || {
+        Departure::note(Cause::Program, "gave up on some that their receivers didn't confirm")
+            .although("a layer sent large messages")
+            .of_kind(DepartureKind::DroppedMessages)
+    });
 }
 
 fn warn_of_full_buffer(cx: &Ctx) {

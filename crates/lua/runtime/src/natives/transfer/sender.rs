@@ -211,6 +211,8 @@ impl Sender {
                 }
                 if !transfer.is_written() {
                     self.actions.push((route, Action::Dropped(payload.len())));
+                } else if transfer.is_abandoned && digest == 0 {
+                    self.actions.push((route, Action::Abandoned));
                 }
             }
         }
