@@ -93,6 +93,19 @@ table ip nat {
 NFT
 }
 
+closed_warns_of_ports() { # arguments of submit
+  local lines
+  lines=$(closed_splay submit "$closed_programs/question.lua" --wait -n 2 --per-splayd 1 --factor 1 "$@" 2>&1) || fail "a job has failed: $lines"
+  grep -q 'changed the source port' <<<"$lines"
+}
+
+closed_check_source_ports() {
+  if closed_warns_of_ports --public -- messages || closed_warns_of_ports -- udp; then fail "a job blames a router that keeps source ports"; fi
+  closed_in router nft 'flush chain ip nat untracked_arriving; flush chain ip nat untracked_leaving'
+  closed_warns_of_ports --public -- messages || fail "a public job doesn't warn that its messages have the wrong sender"
+  closed_warns_of_ports -- udp || fail "a private job doesn't warn that it loses replies"
+}
+
 closed_translate() {
   local folder=$work/closed log=$work/closed-controller.log name public private
   closed_make_network
@@ -114,12 +127,13 @@ closed_translate() {
   closed_check_whole "$public" closed_splay
   closed_check_whole "$private" closed_splay
   [ "$(closed_splay jobs --json | jq -c 'map(.private) | sort')" = '[false,true]' ] || fail "the testbed's default is not applied"
+  closed_check_source_ports
   for name in splayd-inner splayd-outer controller inner router outer; do
     kill "${splayd_pid[closed-$name]}"
     wait "${splayd_pid[closed-$name]}" || true
     unset "splayd_pid[closed-$name]"
   done
-  step "a public and a private job work across address translation"
+  step "a public and a private job work across address translation, and warn if it changes source ports"
 }
 
 play_closed() {

@@ -303,7 +303,7 @@ pub trait Driver {
         Drops::default()
     }
 
-    /// Reasons to distrust the times of this run.
+    /// Reasons to distrust the results of this run.
     fn warnings(&self) -> Vec<&'static str> {
         Vec::new()
     }

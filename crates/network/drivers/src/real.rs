@@ -463,6 +463,10 @@ impl Driver for RealDriver {
         std::mem::take(&mut self.drops)
     }
 
+    fn warnings(&self) -> Vec<&'static str> {
+        self.perimeter.iter().filter_map(|perimeter| perimeter.warning()).collect()
+    }
+
     #[inline]
     fn recv_from(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         let (fd, guard) = self.guarded(socket)?;

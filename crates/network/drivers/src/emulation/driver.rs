@@ -227,7 +227,7 @@ impl Driver for EmulatedDriver {
 
     fn warnings(&self) -> Vec<&'static str> {
         let network = self.traffic.emulation().filter(|_| self.uses_links);
-        network.map_or(Vec::new(), |network| network.links().warnings())
+        [self.inner.warnings(), network.map_or(Vec::new(), |network| network.links().warnings())].concat()
     }
 
     fn pause(&mut self, owner: Owner, until: Duration) {

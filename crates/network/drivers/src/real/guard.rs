@@ -226,6 +226,9 @@ impl Guard {
             if is_admitted {
                 return Ok((message.bytes - proof_bytes, from));
             }
+            if matches!(self.role, Role::Server(_)) {
+                self.perimeter.note_unproven(from);
+            }
             if flags.contains(RecvFlags::PEEK) {
                 retry(|| net::recv(fd, &mut [0_u8; 0], RecvFlags::empty()))?;
             }

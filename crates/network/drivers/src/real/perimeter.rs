@@ -56,6 +56,7 @@ pub struct Perimeter {
     ephemeral_ports: Option<RangeInclusive<u16>>,
     members: RwLock<Members>,
     keeps_datagrams_whole: AtomicBool,
+    has_seen_changed_port: AtomicBool,
 }
 
 impl std::fmt::Debug for Perimeter {
@@ -78,6 +79,19 @@ struct Members {
     translated: Vec<IpAddr>,
     /// Some members send no proofs.
     has_unproven: bool,
+}
+
+impl Members {
+    /// Returns the host of some node at an address.
+    fn host_at(&self, ip: IpAddr) -> Option<&Arc<str>> {
+        self.hosts.range(SocketAddr::new(ip, 0)..=SocketAddr::new(ip, u16::MAX)).next().map(|(_, host)| host)
+    }
+
+    /// Whether packets from an address get here without passing a router.
+    fn is_local(&self, ip: IpAddr) -> bool {
+        let is_own = self.host_at(ip).is_some_and(|host| self.own_hosts.contains(host));
+        ip.is_loopback() || is_own && !self.translated.contains(&ip)
+    }
 }
 
 /// Gives all spellings of an address one form. Loopback and unspecified addresses all mean this machine.
@@ -131,6 +145,7 @@ impl Perimeter {
             machine_ports: config.machine_ports,
             members: RwLock::default(),
             keeps_datagrams_whole: AtomicBool::new(false),
+            has_seen_changed_port: AtomicBool::new(false),
         }
     }
 
@@ -209,20 +224,23 @@ impl Perimeter {
         self.mac(host, port)?.finalize().into_bytes().first_chunk().copied()
     }
 
+    /// Returns the host of the node that has a port.
+    fn host_of_node<'a>(&self, members: &'a Members, address: SocketAddr) -> Option<&'a str> {
+        let address = canonical(address);
+        let first = SocketAddr::new(address.ip(), address.port().saturating_sub(self.ports_per_node - 1));
+        members.hosts.range(first..=address).next_back().map(|(_, host)| &**host)
+    }
+
     /// Returns the proof for a port of one of the job's nodes; `None` for all other addresses.
     pub(crate) fn proof_for_node(&self, to: SocketAddr) -> Option<Proof> {
-        let (members, to) = (self.members(), canonical(to));
-        let first = SocketAddr::new(to.ip(), to.port().saturating_sub(self.ports_per_node - 1));
-        let (_, host) = members.hosts.range(first..=to).next_back()?;
-        self.proof(host, to.port())
+        self.proof(self.host_of_node(&self.members(), to)?, to.port())
     }
 
     /// Returns the proof for any port on a machine of the job, because UDP servers can have ports outside of its range.
     pub fn proof_for_host(&self, to: SocketAddr) -> Option<Proof> {
         self.proof_for_node(to).or_else(|| {
             let (members, ip) = (self.members(), canonical(to).ip());
-            let mut there = members.hosts.range(SocketAddr::new(ip, 0)..=SocketAddr::new(ip, u16::MAX));
-            let host = if ip.is_loopback() { members.own_hosts.last()? } else { there.next()?.1 };
+            let host = if ip.is_loopback() { members.own_hosts.last()? } else { members.host_at(ip)? };
             self.proof(host, to.port())
         })
     }
@@ -233,6 +251,30 @@ impl Perimeter {
             self.mac(host, port).is_some_and(|mac| mac.verify_truncated_left(proof).is_ok())
         };
         proof.len() == PROOF_BYTES && self.members().own_hosts.iter().any(is_for)
+    }
+
+    /// Takes the source of a message. A member sends those from its node's port, so any other one may be a router's choice.
+    pub fn note_message(&self, from: SocketAddr) {
+        let (members, ip) = (self.members(), canonical(from).ip());
+        let may_be_member = || self.is_private || members.host_at(ip).is_some();
+        if self.host_of_node(&members, from).is_none() && may_be_member() && !members.is_local(ip) {
+            self.has_seen_changed_port.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Takes the source of a datagram without a proof. A node only leaves that out if it knows no node at the destination.
+    pub(crate) fn note_unproven(&self, from: SocketAddr) {
+        let members = self.members();
+        if self.host_of_node(&members, from).is_some() && !members.is_local(canonical(from).ip()) {
+            self.has_seen_changed_port.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn warning(&self) -> Option<&'static str> {
+        self.has_seen_changed_port.load(Ordering::Relaxed).then_some(
+            "a router may have changed the source port of a node's datagrams, so messages can have the wrong sender and \
+             replies can be lost; use stateless NAT for the UDP traffic of splayd's `ports`",
+        )
     }
 
     /// Whether some members can't put a layer's message together from parts.
@@ -314,6 +356,29 @@ mod tests {
         there.set_nodes(&nodes, &[&nodes[1]], false);
         for to in ["192.0.2.2:22010", "192.0.2.9:22010"] {
             assert!(there.is_proof(&here.proof_for_node(to.parse().unwrap()).unwrap(), 22010), "{to}");
+        }
+    }
+
+    #[test]
+    #[ignore = "full tier: runs in real time"]
+    fn only_traffic_that_a_router_may_have_changed_causes_a_warning() {
+        let warns = |note: fn(&Perimeter, SocketAddr), from: &str| {
+            let here = perimeter("key", 0);
+            note(&here, from.parse().unwrap());
+            here.warning().is_some()
+        };
+        for (from, as_message, as_unproven) in [
+            ("192.0.2.2:22010", false, true),
+            ("192.0.2.2:40000", true, false),
+            ("[::ffff:192.0.2.2]:40000", true, false),
+            // This machine doesn't have its node's address, so its own nodes meet through the router.
+            ("192.0.2.1:40000", true, false),
+            ("192.0.2.3:40000", false, false),
+            ("127.0.0.1:22010", false, false),
+            ("127.0.0.1:40000", false, false),
+        ] {
+            assert_eq!(warns(Perimeter::note_message, from), as_message, "{from}");
+            assert_eq!(warns(Perimeter::note_unproven, from), as_unproven, "{from}");
         }
     }
 
