@@ -22,11 +22,17 @@ jobs:
     timeout-minutes: ${{ inputs.minutes }}
     # The tests use Debian's servers, and make namespaces and small disks as root.
     container:
-      image: rust:1.95-trixie
+      image: rust:1.100-trixie
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v5
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/checkout@v7
+        with:
+          # The upgrade test builds the previous release from the history.
+          fetch-depth: 0
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
+      - uses: mamba-org/setup-micromamba@v3
       - uses: taiki-e/install-action@nextest
       - uses: Swatinem/rust-cache@v2
         with:

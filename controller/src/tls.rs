@@ -132,7 +132,7 @@ fn load_identity(config: &Config) -> Result<TlsIdentity, TlsError> {
     };
     let pinned = |certificate: &&CertificateDer<'_>| splay_certificates::fingerprint(certificate) == known_by;
     let trusted = chain.iter().find(pinned).expect("the chain has what clients pin").clone();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(splay_certificates::crypto_provider());
     let mut server = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()

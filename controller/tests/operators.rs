@@ -242,7 +242,7 @@ async fn programs_can_verify_the_certificate() {
     // A client that trusts it, and checks the name as all do.
     let mut roots = rustls::RootCertStore::empty();
     roots.add(certificate).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(splay_certificates::crypto_provider());
     let settings = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .unwrap()

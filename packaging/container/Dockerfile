@@ -1,6 +1,6 @@
 # One image with the three programs. Built from the top of the checkout:
-#   docker build -f packaging/container/Dockerfile -t splay -t splay:0.8.0 .
-FROM rust:1-bookworm AS build
+#   docker build -f packaging/container/Dockerfile -t splay -t splay:0.9.0 .
+FROM rust:1.100-trixie AS build
 WORKDIR /src
 # For `splay --version`: --build-arg SPLAY_COMMIT=$(git rev-parse --short HEAD)
 ARG SPLAY_COMMIT
@@ -9,7 +9,7 @@ RUN cargo build --release --locked -p splay-cli -p splayd -p splay-controller \
  && mkdir /out \
  && for program in splay splayd splay-controller; do strip -o "/out/$program" "target/release/$program"; done
 
-FROM debian:bookworm-slim
+FROM debian:trixie-slim
 RUN apt-get update \
  && apt-get install -y --no-install-recommends ca-certificates \
  && rm -rf /var/lib/apt/lists/* \

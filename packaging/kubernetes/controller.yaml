@@ -1,4 +1,4 @@
-# The controller. One replica: its state is in the volume. The nodes need the image `splay:0.8.0`: load it into
+# The controller. One replica: its state is in the volume. The nodes need the image `splay:0.9.0`: load it into
 # them, or push it to a registry and write its name there into `image`.
 # It works in any namespace, under Pod Security `restricted`. docs/operating/permanent-testbed.md has the steps that follow.
 apiVersion: v1
@@ -32,7 +32,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: controller
-          image: splay:0.8.0
+          image: splay:0.9.0
           imagePullPolicy: IfNotPresent
           args: [splay-controller, serve, --config, /etc/splay/controller.toml]
           ports:

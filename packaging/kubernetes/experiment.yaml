@@ -32,7 +32,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: splay
-          image: splay:0.8.0
+          image: splay:0.9.0
           imagePullPolicy: IfNotPresent
           workingDir: /experiments
           command: [sh, -c]

@@ -25,7 +25,7 @@ spec:
       initContainers:
         # The folder on the node belongs to root when it is made.
         - name: folder
-          image: splay:0.8.0
+          image: splay:0.9.0
           imagePullPolicy: IfNotPresent
           command: [chown, "10001", /var/lib/splay]
           securityContext:
@@ -35,7 +35,7 @@ spec:
             - {name: data, mountPath: /var/lib/splay}
       containers:
         - name: splayd
-          image: splay:0.8.0
+          image: splay:0.9.0
           imagePullPolicy: IfNotPresent
           args:
             - splayd

@@ -30,7 +30,7 @@ spec:
             matchLabels: {app: splayd-pods}
       containers:
         - name: splayd
-          image: splay:0.8.0
+          image: splay:0.9.0
           imagePullPolicy: IfNotPresent
           args:
             - splayd

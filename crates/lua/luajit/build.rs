@@ -26,7 +26,7 @@ const OPTIONS: [&str; 4] = [
 const HOOK: &str = "instruction_hook.h";
 
 /// The version whose memory layout `splay-runtime` reads (`vm/raw/layout.rs`).
-const VERSION: &str = "LuaJIT 2.1.1788856981";
+const VERSION: &str = "LuaJIT 2.1.1794386141";
 
 const PATCH_MAKEFILE: &str =
     r#"$(if $(shell "$$SPLAY_BUILD_SCRIPT" patch && echo done),,$(error can't patch LuaJIT))"#;

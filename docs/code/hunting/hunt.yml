@@ -6,15 +6,15 @@ jobs:
   hunt:
     runs-on: ubuntu-latest
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/cache@v4
+      - uses: actions/checkout@v7
+      - uses: actions/cache@v6
         with:
           path: corpus
           key: corpus-${{ github.run_id }}
           restore-keys: corpus-
       - run: cargo install --locked --git ${{ vars.SPLAY_REPOSITORY }} splay-cli
       - run: splay hunt protocol.lua -n 5 --budget 10m --corpus corpus --seed ${{ github.run_id }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: hunt

@@ -1,7 +1,7 @@
 //! Instants as users write them: one parser for options and files. Pure.
 
 use jiff::civil::{DateTime, Time};
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 
 use splay_model::quantity::duration;
 
@@ -10,7 +10,7 @@ const LEAST_SECONDS: f64 = 1e9;
 
 /// Parses an instant as seconds since 1970: that number, `2026-03-01T18:30:00Z`, `2026-03-01 18:30` or `18:30:00` in
 /// the time zone of `now`, or `+2h`. A time of day is the next one.
-pub fn instant(text: &str, now: &Zoned) -> Result<f64, String> {
+pub fn instant(text: &str, now: &ZonedDateTime) -> Result<f64, String> {
     let error =
         || format!("`{text}` is no instant such as 18:30:00, +2h, 2026-03-01 18:30 or 2026-03-01T18:30:00Z");
     if let Some(later) = text.strip_prefix('+') {
@@ -21,7 +21,7 @@ pub fn instant(text: &str, now: &Zoned) -> Result<f64, String> {
 }
 
 /// Parses an instant of the past. A time of day is the last one.
-pub fn past_instant(text: &str, now: &Zoned) -> Result<f64, String> {
+pub fn past_instant(text: &str, now: &ZonedDateTime) -> Result<f64, String> {
     parse(text, now, true).ok_or_else(|| {
         format!("`{text}` is no instant such as 18:30:00, 2026-03-01 18:30 or 2026-03-01T18:30:00Z")
     })
@@ -31,17 +31,17 @@ fn seconds(at: Timestamp) -> f64 {
     at.as_microsecond() as f64 / 1e6
 }
 
-fn parse(text: &str, now: &Zoned, past: bool) -> Option<f64> {
+fn parse(text: &str, now: &ZonedDateTime, past: bool) -> Option<f64> {
     if let Ok(number) = text.parse::<f64>() {
         return (LEAST_SECONDS..1e11).contains(&number).then_some(number);
     }
     if let Ok(at) = text.parse::<Timestamp>() {
         return Some(seconds(at));
     }
-    if let Ok(at) = text.parse::<Zoned>() {
+    if let Ok(at) = text.parse::<ZonedDateTime>() {
         return Some(seconds(at.timestamp()));
     }
-    let here = |at: DateTime| at.to_zoned(now.time_zone().clone()).ok();
+    let here = |at: DateTime| at.to_zoned_datetime(now.time_zone().clone()).ok();
     // As a time, jiff reads a date with a time too, and drops the date.
     if text.contains(':') && text.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte)) {
         let time: Time = text.parse().ok()?;
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn instants() {
-        let now: Zoned = "2026-03-01T12:00:00+01:00[+01:00]".parse().unwrap();
+        let now: ZonedDateTime = "2026-03-01T12:00:00+01:00[+01:00]".parse().unwrap();
         let read = |text| instant(text, &now).unwrap();
         assert_eq!(read("2026-03-01T18:30:00Z"), 1_772_389_800.0);
         assert_eq!(read("1772389800"), 1_772_389_800.0);
@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn a_date_stays_with_its_time() {
-        let now: Zoned = "2026-03-01T12:00:00+01:00[+01:00]".parse().unwrap();
+        let now: ZonedDateTime = "2026-03-01T12:00:00+01:00[+01:00]".parse().unwrap();
         let read = |text| instant(text, &now).unwrap();
         let at = read("2030-03-01T17:30:00Z");
         for text in
@@ -106,7 +106,7 @@ mod tests {
 
     #[test]
     fn a_time_of_day_in_the_past_is_the_last_one() {
-        let now: Zoned = "2026-03-01T12:00:00+01:00[+01:00]".parse().unwrap();
+        let now: ZonedDateTime = "2026-03-01T12:00:00+01:00[+01:00]".parse().unwrap();
         let ago = |text| (now.timestamp().as_second() as f64 - past_instant(text, &now).unwrap()) / 3600.0;
         assert_eq!((ago("11:30"), ago("18:30:00"), ago("2026-02-28 12:00")), (0.5, 17.5, 24.0));
         assert!(past_instant("+2h", &now).is_err());

@@ -85,7 +85,7 @@ impl<C, R, E> Thread<C, R, E> {
 #[derive(Debug)]
 pub struct Threads<C, R, E> {
     slots: Vec<Thread<C, R, E>>,
-    free: SmallVec<[u32; 4]>,
+    free: SmallVec<u32, 4>,
     live: usize,
 }
 

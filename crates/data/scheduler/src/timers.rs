@@ -41,7 +41,7 @@ pub fn nanoseconds(time: Duration) -> u64 {
 #[derive(Debug)]
 pub struct Timers<T> {
     /// Many instances of a large simulation have only one timer.
-    heap: SmallVec<[TimerEntry<T>; 1]>,
+    heap: SmallVec<TimerEntry<T>, 1>,
     next: u64,
     cancelled: usize,
 }

@@ -1,5 +1,7 @@
 //! JSON as Go's encoder writes it, byte for byte.
 
+use std::fmt::NumBuffer;
+
 /// Appends a string. `&`, `<`, `>` and the line separators are escaped; bytes that are not UTF-8 become
 /// `\ufffd`.
 pub fn string(out: &mut Vec<u8>, bytes: &[u8]) {
@@ -46,8 +48,8 @@ fn text(out: &mut Vec<u8>, text: &str) {
 }
 
 /// Appends a whole number.
-pub fn number(out: &mut Vec<u8>, number: impl itoa::Integer) {
-    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+pub fn number(out: &mut Vec<u8>, number: u64) {
+    out.extend_from_slice(number.format_into(&mut NumBuffer::new()).as_bytes());
 }
 
 /// Formats nanoseconds since 1970 as in RFC 3339, without trailing zeros.

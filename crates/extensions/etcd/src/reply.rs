@@ -1,5 +1,7 @@
 //! Responses before their encoding as HTTP.
 
+use std::fmt::NumBuffer;
+
 use bytes::Bytes;
 
 use crate::error::KeyError;
@@ -142,16 +144,16 @@ impl Reply {
         if self.content == Content::Error {
             field("X-Content-Type-Options", "nosniff");
         }
-        let mut number = itoa::Buffer::new();
+        let mut number = NumBuffer::new();
         if self.cluster {
             field("X-Etcd-Cluster-Id", &format!("{:x}", member.cluster));
         }
         if let Some(index) = self.index {
-            field("X-Etcd-Index", number.format(index));
+            field("X-Etcd-Index", index.format_into(&mut number));
         }
         if let Some(raft) = self.raft {
-            field("X-Raft-Index", number.format(raft));
-            field("X-Raft-Term", number.format(TERM));
+            field("X-Raft-Index", raft.format_into(&mut number));
+            field("X-Raft-Term", TERM.format_into(&mut number));
         }
     }
 }

@@ -4,6 +4,9 @@
 use std::ffi::c_char;
 use std::sync::atomic::{AtomicPtr, Ordering};
 
+// Only a dependency for the sake of its features; see the workspace's manifest.
+use bstr as _;
+
 pub mod frames;
 pub mod keys;
 mod maths;
@@ -25,7 +28,7 @@ macro_rules! assert_layout {
 
 unsafe extern "C" {
     /// LuaJIT has a function named after its version.
-    #[link_name = "luaJIT_version_2_1_1788856981"]
+    #[link_name = "luaJIT_version_2_1_1794386141"]
     fn version();
 
     /// Defined in luajit.patch.

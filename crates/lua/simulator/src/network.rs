@@ -149,7 +149,7 @@ pub struct Network {
     now: Time,
     sockets: Slab<Socket>,
     /// By owner: the numbers of its sockets, in ascending order.
-    owned: Vec<SmallVec<[u32; 4]>>,
+    owned: Vec<SmallVec<u32, 4>>,
     generations: u32,
     ports: Ports,
     events: EventQueue<Event>,

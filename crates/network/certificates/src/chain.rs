@@ -56,7 +56,8 @@ impl Authorities {
     pub fn named(named: Vec<CertificateDer<'static>>) -> Result<Authorities, rustls::Error> {
         let contents: Vec<_> = named.iter().map(|certificate| parse(certificate).ok()).collect();
         let has_named_issuer = |content: &TbsCertificate| {
-            !is_self_issued(content) && contents.iter().flatten().any(|other| other.subject == content.issuer)
+            !is_self_issued(content)
+                && contents.iter().flatten().any(|other| other.subject() == content.issuer())
         };
         let mut store = RootCertStore::empty();
         for certificate in &named {
@@ -95,7 +96,7 @@ impl Authorities {
         intermediates: &[CertificateDer<'_>],
     ) -> BTreeSet<UnixTime> {
         let start =
-            |certificate| parse(certificate).ok().map(|content| unix_time(content.validity.not_before));
+            |certificate| parse(certificate).ok().map(|content| unix_time(content.validity().not_before));
         let first = start(leaf).map_or(now, |start| start.max(now));
         let starts = intermediates.iter().chain(&self.named).chain([leaf]).filter_map(start);
         starts.filter(|start| *start > now && *start >= first).collect()
@@ -116,7 +117,7 @@ impl Authorities {
         }
         // webpki cannot read a root of version 1 that a peer shows. It belongs to no chain below an anchor.
         let is_old_root =
-            |content: TbsCertificate| content.version == Version::V1 && is_self_issued(&content);
+            |content: TbsCertificate| content.version() == Version::V1 && is_self_issued(&content);
         let candidates = shown.iter().filter(|certificate| !parse(certificate).is_ok_and(is_old_root));
         let candidates: Vec<_> = candidates.chain(&self.intermediates).cloned().collect();
         let check_issuers = |path: &VerifiedPath<'_>| self.check_issuers(path, role, time);
@@ -151,11 +152,13 @@ impl Authorities {
 }
 
 fn parse(certificate: &CertificateDer<'_>) -> Result<TbsCertificate, webpki::Error> {
-    Certificate::from_der(certificate).map(|parsed| parsed.tbs_certificate).map_err(|_| webpki::Error::BadDer)
+    Certificate::from_der(certificate)
+        .map(|parsed| parsed.tbs_certificate().clone())
+        .map_err(|_| webpki::Error::BadDer)
 }
 
 fn is_self_issued(content: &TbsCertificate) -> bool {
-    content.subject == content.issuer
+    content.subject() == content.issuer()
 }
 
 fn unix_time(time: Time) -> UnixTime {
@@ -164,7 +167,7 @@ fn unix_time(time: Time) -> UnixTime {
 
 fn check_dates(content: &TbsCertificate, time: UnixTime) -> Result<(), webpki::Error> {
     let (not_before, not_after) =
-        (unix_time(content.validity.not_before), unix_time(content.validity.not_after));
+        (unix_time(content.validity().not_before), unix_time(content.validity().not_after));
     if time > not_after {
         return Err(webpki::Error::CertExpired { time, not_after });
     }
@@ -176,16 +179,17 @@ fn check_dates(content: &TbsCertificate, time: UnixTime) -> Result<(), webpki::E
 
 /// Whether a certificate may be an issuer with `depth` intermediates below it.
 fn may_sign(issuer: &TbsCertificate, role: Role, depth: usize) -> Result<bool, x509_cert::der::Error> {
-    let signs_certificates = issuer.get::<KeyUsage>()?.map(|(_, usage)| usage.key_cert_sign());
-    let is_authority = match issuer.get::<BasicConstraints>()? {
+    let signs_certificates = issuer.get_extension::<KeyUsage>()?.map(|(_, usage)| usage.key_cert_sign());
+    let is_authority = match issuer.get_extension::<BasicConstraints>()? {
         Some((_, constraints)) => {
             constraints.ca && constraints.path_len_constraint.is_none_or(|most| depth <= most.into())
         }
         // Version 1 has no extensions.
-        None => signs_certificates.unwrap_or(issuer.version == Version::V1 && is_self_issued(issuer)),
+        None => signs_certificates.unwrap_or(issuer.version() == Version::V1 && is_self_issued(issuer)),
     };
     let (_, purpose) = role.usage();
-    let fits_role = issuer.get::<ExtendedKeyUsage>()?.is_none_or(|(_, usage)| usage.0.contains(&purpose));
+    let fits_role =
+        issuer.get_extension::<ExtendedKeyUsage>()?.is_none_or(|(_, usage)| usage.0.contains(&purpose));
     Ok(is_authority && signs_certificates != Some(false) && fits_role)
 }
 

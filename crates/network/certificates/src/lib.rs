@@ -88,10 +88,16 @@ pub fn fingerprint(certificate: &CertificateDer<'_>) -> [u8; 32] {
     Sha256::digest(certificate.as_ref()).into()
 }
 
+/// The algorithms of every TLS connection.
+#[expect(deprecated, reason = "rustls prefers aws-lc-rs, which would add a large C library to every build")]
+pub fn crypto_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// Makes the TLS settings for a controller whose certificate has this fingerprint (hexadecimal; empty: any
 /// that the system's roots accept).
 pub fn client_config(pinned: &str) -> Result<ClientConfig, TrustError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(crypto_provider());
     let verifier: Arc<dyn ServerCertVerifier> = if pinned.is_empty() {
         let mut known = rustls_native_certs::load_native_certs().certs;
         // The system may have certificates that rustls cannot read.
@@ -116,10 +122,10 @@ pub fn client_config(pinned: &str) -> Result<ClientConfig, TrustError> {
 fn known_by<'a, 'b>(shown: &'a CertificateDer<'b>, rest: &'a [CertificateDer<'b>]) -> &'a CertificateDer<'b> {
     let is_authority = |certificate: &&CertificateDer<'_>| {
         Certificate::from_der(certificate).is_ok_and(|parsed| {
-            let content = &parsed.tbs_certificate;
+            let content = parsed.tbs_certificate();
             let common_name = format!("CN={AUTHORITY}");
-            content.subject == content.issuer
-                && content.subject.to_string().split(',').any(|part| part == common_name)
+            content.subject() == content.issuer()
+                && content.subject().to_string().split(',').any(|part| part == common_name)
         })
     };
     rest.iter().find(is_authority).unwrap_or(shown)
@@ -128,7 +134,7 @@ fn known_by<'a, 'b>(shown: &'a CertificateDer<'b>, rest: &'a [CertificateDer<'b>
 /// Whether no authority has signed a certificate but its own key, as `openssl req -x509` makes it.
 pub fn signs_itself(certificate: &CertificateDer<'_>) -> bool {
     Certificate::from_der(certificate)
-        .is_ok_and(|parsed| parsed.tbs_certificate.subject == parsed.tbs_certificate.issuer)
+        .is_ok_and(|parsed| parsed.tbs_certificate().subject() == parsed.tbs_certificate().issuer())
 }
 
 /// Accepts one certificate, and the certificates that it has signed as a controller's authority.
@@ -141,7 +147,7 @@ struct PinnedVerifier {
 /// Checks that a certificate is valid at a time in seconds since 1970.
 pub fn check_time(certificate: &CertificateDer<'_>, now: i64) -> Result<(), TrustError> {
     let parsed = Certificate::from_der(certificate).map_err(|_| TrustError::Damaged)?;
-    let validity = parsed.tbs_certificate.validity;
+    let validity = parsed.tbs_certificate().validity();
     let seconds = |time: &Time| i64::try_from(time.to_unix_duration().as_secs()).unwrap_or(i64::MAX);
     if now > seconds(&validity.not_after) {
         return Err(TrustError::Expired(validity.not_after.to_string()));
@@ -210,7 +216,7 @@ impl ServerCertVerifier for FingerprintRecorder {
 /// secret may be sent over such a connection.
 pub fn unverified_config() -> (ClientConfig, Arc<OnceLock<String>>) {
     let shown = Arc::new(OnceLock::new());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(crypto_provider());
     let verifier = Arc::new(FingerprintRecorder { shown: shown.clone(), provider: provider.clone() });
     let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -261,7 +267,7 @@ mod tests {
         let mut chain = vec![key.cert.der().clone()];
         chain.extend(rest.iter().map(|certificate| certificate.der().clone()));
         let private = rustls::pki_types::PrivateKeyDer::try_from(key.signing_key.serialize_der()).unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crypto_provider());
         let server = rustls::ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()

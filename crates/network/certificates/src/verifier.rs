@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_name;
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -42,7 +42,7 @@ pub struct Verifier {
 
 impl Verifier {
     pub fn new(authorities: Authorities, clock: Clock) -> Verifier {
-        Verifier { authorities, clock, requires_client_certificate: true, provider: ring::default_provider() }
+        Verifier { authorities, clock, requires_client_certificate: true, provider: crate::crypto_provider() }
     }
 
     /// Accepts clients without a certificate too.
@@ -84,12 +84,12 @@ fn is_for(certificate: &CertificateDer<'_>, server: &ServerName<'_>) -> bool {
         return true;
     }
     let Ok(parsed) = Certificate::from_der(certificate) else { return false };
-    let content = parsed.tbs_certificate;
-    let mut extensions = content.extensions.iter().flatten();
+    let content = parsed.tbs_certificate();
+    let mut extensions = content.extensions().into_iter().flatten();
     if extensions.any(|extension| extension.extn_id == SUBJECT_ALTERNATIVE_NAME) {
         return false;
     }
-    let parts = content.subject.0.iter().flat_map(|part| part.0.iter());
+    let parts = content.subject().iter();
     parts.filter(|part| part.oid == COMMON_NAME).any(|part| {
         let name = std::str::from_utf8(part.value.value()).unwrap_or_default();
         match server {

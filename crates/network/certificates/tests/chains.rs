@@ -13,8 +13,7 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier as _;
 use splay_certificates::{Authorities, Clock, Verifier};
 use x509_cert::der::asn1::BitString;
-use x509_cert::der::{Decode as _, Encode as _};
-use x509_cert::{Certificate, Version};
+use x509_cert::der::{Any, Decode as _, Encode as _, Tagged as _};
 
 use self::Kind::*;
 
@@ -76,11 +75,14 @@ fn parameters(kind: Kind, name: &str, is_leaf: bool) -> CertificateParams {
 }
 
 fn as_version_1(certificate: &[u8], signer: &KeyPair) -> CertificateDer<'static> {
-    let mut parsed = Certificate::from_der(certificate).expect("DER");
-    (parsed.tbs_certificate.version, parsed.tbs_certificate.extensions) = (Version::V1, None);
-    let signature = signer.sign(&parsed.tbs_certificate.to_der().expect("DER")).expect("a signature");
-    parsed.signature = BitString::from_bytes(&signature).expect("bits");
-    parsed.to_der().expect("DER").into()
+    let mut parts = Vec::<Any>::from_der(certificate).expect("DER");
+    // The version and the extensions are the only fields with tags of their own.
+    let mut content: Vec<Any> = parts[0].decode_as().expect("a sequence");
+    content.retain(|field| !field.tag().is_context_specific());
+    let signature = signer.sign(&content.to_der().expect("DER")).expect("a signature");
+    parts[0] = Any::encode_from(&content).expect("DER");
+    parts[2] = Any::encode_from(&BitString::from_bytes(&signature).expect("bits")).expect("DER");
+    parts.to_der().expect("DER").into()
 }
 
 /// Makes certificates from the root to the leaf.

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 
 /// Seconds since 1970.
 pub fn now() -> f64 {
@@ -42,9 +42,9 @@ pub fn log_time(at_us: u64) -> String {
     zoned(at_us as f64 / 1e6).strftime("%H:%M:%S%.3f").to_string()
 }
 
-fn zoned(at: f64) -> Zoned {
+fn zoned(at: f64) -> ZonedDateTime {
     let at = Timestamp::from_microsecond((at * 1e6) as i64).unwrap_or_default();
-    at.to_zoned(TimeZone::system())
+    at.to_zoned_datetime(TimeZone::system())
 }
 
 /// Parses a past time: how long ago (`5m`), seconds since 1970, `2026-03-01T18:30:00Z`, or in the user's time zone
@@ -52,7 +52,7 @@ fn zoned(at: f64) -> Zoned {
 pub fn parse_past_time(text: &str) -> Result<f64, String> {
     match splay_model::quantity::duration(text) {
         Ok(ago) if ago < Duration::from_secs(1_000_000_000) => Ok(now() - ago.as_secs_f64()),
-        _ => splay_protocol::instant::past_instant(text, &Zoned::now()),
+        _ => splay_protocol::instant::past_instant(text, &ZonedDateTime::now()),
     }
 }
 

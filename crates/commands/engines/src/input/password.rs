@@ -30,8 +30,8 @@ fn ask_at_terminal(prompt: &str) -> io::Result<String> {
     // Echo is off before the prompt appears, so that a fast answer is hidden too.
     let mut terminal = HiddenInput::new(OpenOptions::new().read(true).write(true).open("/dev/tty")?)?;
     terminal.device.write_all(prompt.as_bytes())?;
-    let keys = TerminalKeys(terminal.device.try_clone()?);
-    let config = rpassword::ConfigBuilder::new().input_reader(keys).output_discard().build();
+    let mut keys = TerminalKeys(terminal.device.try_clone()?);
+    let config = rpassword::ConfigBuilder::new().input_reader(&mut keys).output_discard().build();
     let answer = rpassword::read_password_with_config(config);
     terminal.device.write_all(b"\n")?;
     answer

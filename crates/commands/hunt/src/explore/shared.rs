@@ -112,9 +112,7 @@ impl Shared {
 
     /// Whether another process may simulate beside this one. [`Shared::leave`] ends its time.
     pub fn may_enter(&self) -> bool {
-        self.idle
-            .fetch_update(Ordering::SeqCst, Ordering::SeqCst, |idle| (idle > 0).then(|| idle - 1))
-            .is_ok()
+        self.idle.try_update(Ordering::SeqCst, Ordering::SeqCst, |idle| (idle > 0).then(|| idle - 1)).is_ok()
     }
 
     pub fn leave(&self) {

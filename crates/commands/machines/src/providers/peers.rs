@@ -13,6 +13,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use serde::{Deserialize, Serialize};
+use splay_certificates::crypto_provider;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
 use tokio::net::{TcpListener, TcpStream, UnixStream};
@@ -86,14 +87,22 @@ impl Credentials {
 
     fn acceptor(&self) -> io::Result<TlsAcceptor> {
         let (trusted, chain, key) = self.parts();
-        let verifier = WebPkiClientVerifier::builder(trusted.into()).build().map_err(io::Error::other)?;
-        let config = ServerConfig::builder().with_client_cert_verifier(verifier).with_single_cert(chain, key);
+        let verifier = WebPkiClientVerifier::builder_with_provider(trusted.into(), crypto_provider().into())
+            .build()
+            .map_err(io::Error::other)?;
+        let config = ServerConfig::builder_with_provider(crypto_provider().into())
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
+            .with_client_cert_verifier(verifier)
+            .with_single_cert(chain, key);
         Ok(Arc::new(config.map_err(io::Error::other)?).into())
     }
 
     fn client(&self) -> io::Result<ClientConfig> {
         let (trusted, chain, key) = self.parts();
-        ClientConfig::builder()
+        ClientConfig::builder_with_provider(crypto_provider().into())
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
             .with_root_certificates(trusted)
             .with_client_auth_cert(chain, key)
             .map_err(io::Error::other)
@@ -223,7 +232,12 @@ mod tests {
             })
             .ok()
         };
-        let trusting = || ClientConfig::builder().with_root_certificates(own.parts().0);
+        let trusting = || {
+            ClientConfig::builder_with_provider(crypto_provider().into())
+                .with_safe_default_protocol_versions()
+                .unwrap()
+                .with_root_certificates(own.parts().0)
+        };
         let (_, chain, key) = Credentials::generate().unwrap().parts();
         assert_eq!(output(trusting().with_no_client_auth()), None);
         assert_eq!(output(trusting().with_client_auth_cert(chain, key).unwrap()), None);

@@ -30,7 +30,8 @@ fn date(cell: &str) -> Option<Timestamp> {
     };
     let padding = if clock.find(':') == Some(1) { "0" } else { "" };
     let text = format!("{year}-{month:0>2}-{day:0>2}T{padding}{clock}");
-    let in_utc = || Some(text.parse::<DateTime>().ok()?.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp());
+    let in_utc =
+        || Some(text.parse::<DateTime>().ok()?.to_zoned_datetime(jiff::tz::TimeZone::UTC).ok()?.timestamp());
     text.parse().ok().or_else(in_utc)
 }
 

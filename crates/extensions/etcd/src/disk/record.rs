@@ -48,7 +48,7 @@ fn checksum(length: [u8; 4], payload: &[u8]) -> [u8; 4] {
 }
 
 fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("plain data is encoded into memory")
+    postcard::to_vec(value).expect("plain data is encoded into memory")
 }
 
 /// Appends a record.

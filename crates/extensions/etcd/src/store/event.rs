@@ -1,5 +1,7 @@
 //! Events of keys, as clients see them.
 
+use std::fmt::NumBuffer;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -101,7 +103,7 @@ impl View {
         }
         if self.ttl != 0 {
             name(out, "ttl");
-            json::number(out, self.ttl);
+            out.extend_from_slice(self.ttl.format_into(&mut NumBuffer::new()).as_bytes());
         }
         if !self.nodes.is_empty() {
             name(out, "nodes");

@@ -1,5 +1,7 @@
 //! Frames: the decimal length of the payload, a newline, the payload.
 
+use std::fmt::NumBuffer;
+
 /// Longest accepted length line, newline included: no length needs more digits, and a peer that
 /// never sends a newline is noticed.
 pub const MAX_LINE_BYTES: usize = 32;
@@ -77,7 +79,7 @@ pub fn parse_length(line: &[u8]) -> Option<usize> {
 
 /// Appends `payload` as a frame.
 pub fn write_frame(out: &mut Vec<u8>, payload: &[u8]) {
-    out.extend_from_slice(itoa::Buffer::new().format(payload.len()).as_bytes());
+    out.extend_from_slice(payload.len().format_into(&mut NumBuffer::new()).as_bytes());
     out.push(b'\n');
     out.extend_from_slice(payload);
 }
@@ -96,8 +98,8 @@ pub fn write_frame_with<E>(
         out.truncate(start);
         return Err(error);
     }
-    let mut digits = itoa::Buffer::new();
-    let digits = digits.format(out.len() - payload).as_bytes();
+    let mut digits = NumBuffer::new();
+    let digits = (out.len() - payload).format_into(&mut digits).as_bytes();
     if digits.len() == 2 {
         out[start..start + 2].copy_from_slice(digits);
     } else {

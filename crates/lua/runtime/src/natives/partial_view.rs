@@ -46,13 +46,13 @@ pub const MODULE: NativeModule = NativeModule {
 };
 
 /// A copy of entries, which stays the same while Lua code runs.
-type Entries = SmallVec<[Entry; 32]>;
+type Entries = SmallVec<Entry, 32>;
 
 #[inline(always)]
 fn snapshot(view: PartialView<'_>) -> Entries {
     let cells = view.entries();
     // SAFETY: a cell has the layout of its value, and none changes during the copy.
-    Entries::from_slice(unsafe { std::slice::from_raw_parts(cells.as_ptr().cast(), cells.len()) })
+    Entries::from(unsafe { std::slice::from_raw_parts(cells.as_ptr().cast(), cells.len()) })
 }
 
 #[inline(always)]

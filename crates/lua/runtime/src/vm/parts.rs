@@ -41,7 +41,7 @@ pub(crate) struct Tasks {
     pub(super) native_timers: RefCell<slab::Slab<DeferredAction>>,
     pub(super) watched: RefCell<WatchedSockets>,
     /// State of native modules, by type.
-    pub(super) extensions: RefCell<SmallVec<[(TypeId, Rc<dyn Any>); 2]>>,
+    pub(super) extensions: RefCell<SmallVec<(TypeId, Rc<dyn Any>), 2>>,
     /// The first thread that the main chunk created.
     pub(super) first_created: Cell<Option<ThreadId>>,
     /// The thread that `events.run` was given: the program's main work.

@@ -4,7 +4,6 @@
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use smallvec::SmallVec;
 use splay_drivers::driver::{
     Family, OptionName, Owner, Query, Readiness, SocketId, SocketOption, Transport, Wake, WatchMode,
 };
@@ -133,7 +132,7 @@ impl Network {
         self.discard_held_packets(owner);
         let Some(owned) = self.owned.get(owner.0 as usize) else { return };
         // Connections that wait to be accepted close with their listener.
-        for key in SmallVec::<[u32; 4]>::from_slice(owned) {
+        for key in owned.clone() {
             self.close(SocketId(key));
         }
     }

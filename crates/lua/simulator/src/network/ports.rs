@@ -64,7 +64,7 @@ struct Claim {
 /// large simulation fit into one cache line.
 #[derive(Debug, Default)]
 #[repr(align(64))]
-struct HostClaims(SmallVec<[Claim; 2]>);
+struct HostClaims(SmallVec<Claim, 2>);
 
 impl HostClaims {
     #[inline]

@@ -33,7 +33,7 @@ impl Network {
 
     #[inline(never)]
     fn add_receivers(&mut self, receivers: &mut Vec<(Owner, Trigger)>) {
-        let mut datagrams = SmallVec::<[(HostId, &[u8]); 2 * PREFETCH_BATCH]>::new();
+        let mut datagrams = SmallVec::<(HostId, &[u8]), { 2 * PREFETCH_BATCH }>::new();
         self.events.coming(|event| {
             if let Event::Datagram(Datagram { at: Some(host), bytes, .. }) = event {
                 fetch(&bytes[..bytes.len().min(MAX_FETCHED_BYTES)]);

@@ -225,7 +225,7 @@ impl Network {
         if count == 0 {
             return if length == 0 { Ok(0) } else { Err(error(libc::EAGAIN)) };
         }
-        let (owner, pieces) = (socket.owner, take(count).into_iter().collect::<SmallVec<[_; 3]>>());
+        let (owner, pieces) = (socket.owner, take(count).into_iter().collect::<SmallVec<_, 3>>());
         self.depart(owner, move |network| network.write_stream(from, &pieces));
         Ok(count)
     }

@@ -93,7 +93,7 @@ enum Hops {
 
 #[derive(Debug, Clone)]
 struct LongRoute {
-    hops: SmallVec<[Hop; 4]>,
+    hops: SmallVec<Hop, 4>,
     uplinks: u16,
     /// The probability that the topology loses a packet anywhere on the path.
     loss: f32,

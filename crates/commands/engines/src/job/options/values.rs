@@ -114,7 +114,7 @@ pub fn future_time(text: &str) -> Result<String, String> {
 pub fn start_time(text: &str) -> Result<f64, String> {
     /// A time of day without seconds is up to a minute old.
     const TOLERANCE_SECONDS: f64 = 60.0;
-    let now = jiff::Zoned::now();
+    let now = jiff::ZonedDateTime::now();
     let at = splay_protocol::instant::instant(text, &now)?;
     if at < now.timestamp().as_microsecond() as f64 / 1e6 - TOLERANCE_SECONDS {
         return Err(format!("`{text}` is in the past"));

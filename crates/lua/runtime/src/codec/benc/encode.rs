@@ -1,5 +1,6 @@
 //! Lua values to bencode. Reads the Lua stack without creating anything in the Lua heap.
 
+use std::fmt::NumBuffer;
 use std::io::Write;
 use std::net::IpAddr;
 
@@ -104,7 +105,7 @@ pub fn write_string(out: &mut Vec<u8>, text: &[u8]) {
 fn write_long_length(out: &mut Vec<u8>, length: usize) {
     // With room for what follows the text, or the next byte would move it.
     out.reserve(length + 64);
-    out.extend_from_slice(itoa::Buffer::new().format(length).as_bytes());
+    out.extend_from_slice(length.format_into(&mut NumBuffer::new()).as_bytes());
     out.push(b':');
 }
 
@@ -118,7 +119,7 @@ fn write_ip(out: &mut Vec<u8>, ip: IpAddr) {
 /// Appends an integer.
 pub fn write_integer(out: &mut Vec<u8>, number: i64) {
     out.push(b'i');
-    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+    out.extend_from_slice(number.format_into(&mut NumBuffer::new()).as_bytes());
     out.push(b'e');
 }
 

@@ -253,7 +253,7 @@ impl<const IS_CANONICAL: bool> Encoder<'_, IS_CANONICAL> {
             self.table_header(ARRAY, elements.len());
             return elements.iter().try_for_each(|element| self.value(*element, depth + 1));
         }
-        let mut entries = SmallVec::<[(Slot, Slot); 8]>::new();
+        let mut entries = SmallVec::<(Slot, Slot), 8>::new();
         for (index, value) in (0..).zip(array_part).filter(|(_, value)| !value.is_nil()) {
             entries.push((Slot::of_index(index), *value));
         }

@@ -1,6 +1,7 @@
 //! Consistent hashing: names at several points of a ring each. Instances of a process that place the
 //! same names share one ring.
 
+use std::fmt::NumBuffer;
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 
 use rustc_hash::FxHashMap;
@@ -51,7 +52,7 @@ impl Ring {
                 text.clear();
                 text.extend_from_slice(name);
                 text.push(b'/');
-                text.extend_from_slice(itoa::Buffer::new().format(point).as_bytes());
+                text.extend_from_slice(point.format_into(&mut NumBuffer::new()).as_bytes());
                 all.push((digest(&text), index as u32));
             }
         }

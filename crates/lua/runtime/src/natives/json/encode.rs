@@ -1,5 +1,6 @@
 //! Lua values to JSON.
 
+use std::fmt::NumBuffer;
 use std::io::Write;
 
 use super::{InvalidNumbers, JsonSettings, MAX_NESTING};
@@ -169,7 +170,7 @@ pub(super) fn write_general(out: &mut Vec<u8>, number: f64, digits: usize) {
     const INFALLIBLE: &str = "writing to a Vec cannot fail";
     let exact = 10f64.powi(digits.min(15) as i32);
     if number.fract() == 0.0 && number.abs() < exact && (number != 0.0 || number.is_sign_positive()) {
-        out.extend_from_slice(itoa::Buffer::new().format(number as i64).as_bytes());
+        out.extend_from_slice((number as i64).format_into(&mut NumBuffer::new()).as_bytes());
         return;
     }
     let scientific = format!("{number:.*e}", digits - 1);

@@ -53,7 +53,7 @@ fn push_frame(stack: Stack, message: &[u8], gaps: Option<Gaps>) {
 }
 
 /// The parts of the frame at an index.
-fn parts_at<'a>(stack: Stack<'a>, index: i32) -> Result<SmallVec<[LuaBytes<'a>; 3]>, NativeError> {
+fn parts_at<'a>(stack: Stack<'a>, index: i32) -> Result<SmallVec<LuaBytes<'a>, 3>, NativeError> {
     if stack.kind(index) != LuaType::Table {
         return Ok([stack.check_bytes(index)?].into_iter().collect());
     }
@@ -66,7 +66,7 @@ fn parts_at<'a>(stack: Stack<'a>, index: i32) -> Result<SmallVec<[LuaBytes<'a>; 
     (1..=stack.raw_len(index).max(1) as i32).map(part).collect()
 }
 
-fn slices<'a>(parts: &'a [LuaBytes]) -> SmallVec<[&'a [u8]; 3]> {
+fn slices<'a>(parts: &'a [LuaBytes]) -> SmallVec<&'a [u8], 3> {
     parts.iter().map(|part| &**part).collect()
 }
 

@@ -7,6 +7,7 @@
 //! copy never came.
 
 use std::cell::OnceCell;
+use std::fmt::NumBuffer;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -124,6 +125,6 @@ impl Urpc {
     }
 
     fn digest_of_key(&self, number: u64) -> u64 {
-        transfer::digest(&[self.prefix(), itoa::Buffer::new().format(number).as_bytes()].concat())
+        transfer::digest(&[self.prefix(), number.format_into(&mut NumBuffer::new()).as_bytes()].concat())
     }
 }

@@ -3,6 +3,7 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::ffi::CStr;
+use std::fmt::NumBuffer;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
@@ -80,7 +81,7 @@ pub(super) struct Urpc {
     /// Its sockets report closed ports.
     sees_refusals: Cell<bool>,
     /// Sockets of servers, by port.
-    pub(super) servers: RefCell<SmallVec<[(u16, SocketId); 2]>>,
+    pub(super) servers: RefCell<SmallVec<(u16, SocketId), 2>>,
     /// The port on which layers need a server, and whether the program has started that one too.
     pub(super) for_layers: Cell<Option<(u16, bool)>>,
     /// Begins the keys of this instance's calls.
@@ -344,10 +345,10 @@ impl Urpc {
     }
 
     pub(super) fn key(&self, number: u64, out: &mut Vec<u8>) {
-        let (prefix, mut digits) = (self.prefix(), itoa::Buffer::new());
-        let digits = digits.format(number).as_bytes();
+        let (prefix, mut digits) = (self.prefix(), NumBuffer::new());
+        let digits = number.format_into(&mut digits).as_bytes();
         out.reserve(prefix.len() + digits.len() + 8);
-        out.extend_from_slice(itoa::Buffer::new().format(prefix.len() + digits.len()).as_bytes());
+        out.extend_from_slice((prefix.len() + digits.len()).format_into(&mut NumBuffer::new()).as_bytes());
         out.push(b':');
         out.extend_from_slice(prefix);
         out.extend_from_slice(digits);

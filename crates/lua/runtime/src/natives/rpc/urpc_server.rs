@@ -223,7 +223,7 @@ pub(super) fn answer(
         origin,
         is_of_layer,
         kind,
-        key: SmallVec::from_slice(message.key),
+        key: SmallVec::from(message.key),
     };
     match serve(cx, call, origin, || Some(to.ip()), || Box::new(answer())) {
         Served::Running => {}
@@ -253,7 +253,7 @@ struct Answer {
     origin: Origin,
     is_of_layer: bool,
     kind: Kind,
-    key: SmallVec<[u8; 48]>,
+    key: SmallVec<u8, 48>,
 }
 
 impl Answer {

@@ -123,7 +123,7 @@ fn local_name(coroutine: State, frame: &ffi::lua_Debug, number: c_int) -> Option
 }
 
 /// The addresses of the calls in which a coroutine's functions wait.
-type Calls = SmallVec<[usize; 2]>;
+type Calls = SmallVec<usize, 2>;
 
 /// The places from which the main chunks of a shared state have returned early.
 #[derive(Debug, Default)]

@@ -232,7 +232,7 @@ struct Counter {
 
 /// The counters of one instance, in the order of their first use.
 #[derive(Debug, Default)]
-pub struct KindCounters(RefCell<SmallVec<[Counter; 2]>>);
+pub struct KindCounters(RefCell<SmallVec<Counter, 2>>);
 
 impl KindCounters {
     #[inline(always)]

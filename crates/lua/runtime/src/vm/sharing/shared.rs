@@ -136,7 +136,7 @@ pub(crate) struct SharedInstance {
     /// The table of its globals.
     table: Cell<*const Table>,
     /// Its values in the registry.
-    references: RefCell<SmallVec<[c_int; 6]>>,
+    references: RefCell<SmallVec<c_int, 6>>,
     /// Address of its metatable of strings.
     strings: Cell<u64>,
     counters: Counters,

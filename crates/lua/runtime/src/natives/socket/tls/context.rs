@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustls::client::Resumption;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::NoServerSessionStorage;
@@ -160,9 +160,12 @@ impl ContextSettings<'_> {
             return Err(ContextError::Protocols);
         }
         let (clock, provider) = if cx.driver().is_virtual() {
-            (Clock::Virtual, CryptoProvider { key_provider: &FixedLengthKeys, ..ring::default_provider() })
+            (
+                Clock::Virtual,
+                CryptoProvider { key_provider: &FixedLengthKeys, ..splay_certificates::crypto_provider() },
+            )
         } else {
-            (Clock::Real, ring::default_provider())
+            (Clock::Real, splay_certificates::crypto_provider())
         };
         let (provider, time, versions) = (Arc::new(provider), Arc::new(DriverClock), self.versions());
         if self.server {
