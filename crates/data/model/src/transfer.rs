@@ -6,15 +6,11 @@
 const MARK: u8 = 0xc1;
 const PARTS: u8 = 0;
 const PROBE: u8 = 1;
-const OLD_RECEIPT: u8 = 2;
 const RECEIPT: u8 = 3;
 const FOLLOWED_PART: u8 = 4;
 
 /// Stands for a probe's number in a receipt that answers none.
 const NO_PROBE: u32 = u32::MAX;
-
-/// The bit of a transfer's number that asks for receipts as its parts arrive. Releases 0.6 and 0.7 neither set nor heed it.
-pub const WANTS_RECEIPTS: u64 = 1 << 63;
 
 /// With its header, a part fits into an Ethernet frame, over IPv6 too.
 pub const PART_BYTES: usize = 1380;
@@ -25,8 +21,6 @@ pub struct Header<'a> {
     /// A hash of the call's key, or 0 for a message.
     pub digest: u64,
     pub total_bytes: u32,
-    /// Release 0.6 or 0.7 has first sent the payload as an ordinary datagram.
-    pub was_sent_whole: bool,
     /// The message's kind or the call's layer. It's empty for a reply.
     pub label: &'a str,
 }
@@ -60,9 +54,8 @@ pub enum Body<'a> {
 pub struct Receipt<'a> {
     /// The probe that it answers.
     pub probe: Option<u32>,
-    /// Bit `i` is set if the transfer `i + 1` before this one has finished, which makes up for lost receipts. `None` in the form of
-    /// releases 0.6 and 0.7.
-    pub finished: Option<u8>,
+    /// Bit `i` is set if the transfer `i + 1` before this one has finished, which makes up for lost receipts.
+    pub finished: u8,
     /// All parts before this one have arrived.
     pub first_missing: u32,
     /// Bit `i` is set if the part `first_missing + i` has arrived.
@@ -72,7 +65,7 @@ pub struct Receipt<'a> {
 impl Receipt<'_> {
     /// That of a finished transfer.
     pub const COMPLETE: Receipt<'static> =
-        Receipt { probe: None, finished: None, first_missing: u32::MAX, arrived: &[] };
+        Receipt { probe: None, finished: 0, first_missing: u32::MAX, arrived: &[] };
 
     #[inline]
     pub fn has(&self, part: u32) -> bool {
@@ -115,18 +108,18 @@ impl<'a> Datagram<'a> {
     fn read_fields(form: u8, mut rest: &'a [u8]) -> Option<Self> {
         let transfer = u64::from_be_bytes(take(&mut rest)?);
         let number = u32::from_be_bytes(take(&mut rest)?);
-        if form == RECEIPT || form == OLD_RECEIPT {
+        if form == RECEIPT {
             let (probe, first_missing) =
                 ((number != NO_PROBE).then_some(number), u32::from_be_bytes(take(&mut rest)?));
-            let finished = if form == RECEIPT { Some(*rest.split_off_first()?) } else { None };
+            let finished = *rest.split_off_first()?;
             let receipt = Receipt { probe, finished, first_missing, arrived: rest };
             return Some(Datagram { transfer, body: Body::Receipt(receipt) });
         }
         let digest = u64::from_be_bytes(take(&mut rest)?);
         let total_bytes = u32::from_be_bytes(take(&mut rest)?);
-        let [whole, label_bytes] = take(&mut rest)?;
+        let [_reserved, label_bytes] = take(&mut rest)?;
         let label = str::from_utf8(rest.split_off(..usize::from(label_bytes))?).ok()?;
-        let header = Header { digest, total_bytes, was_sent_whole: whole != 0, label };
+        let header = Header { digest, total_bytes, label };
         let body = match form {
             PARTS | FOLLOWED_PART => {
                 Body::Parts { header, first: number, bytes: rest, is_followed: form != PARTS }
@@ -150,9 +143,7 @@ impl<'a> Datagram<'a> {
                 (if is_followed { FOLLOWED_PART } else { PARTS }, first, bytes)
             }
             Body::Probe { number, .. } => (PROBE, number, &[][..]),
-            Body::Receipt(Receipt { probe, finished, arrived, .. }) => {
-                (if finished.is_some() { RECEIPT } else { OLD_RECEIPT }, probe.unwrap_or(NO_PROBE), arrived)
-            }
+            Body::Receipt(Receipt { probe, arrived, .. }) => (RECEIPT, probe.unwrap_or(NO_PROBE), arrived),
         };
         let mut out = Vec::with_capacity(64 + tail.len());
         out.extend([MARK, form]);
@@ -161,12 +152,12 @@ impl<'a> Datagram<'a> {
         match self.body {
             Body::Receipt(receipt) => {
                 out.extend(receipt.first_missing.to_be_bytes());
-                out.extend(receipt.finished);
+                out.push(receipt.finished);
             }
             Body::Parts { header, .. } | Body::Probe { header, .. } => {
                 out.extend(header.digest.to_be_bytes());
                 out.extend(header.total_bytes.to_be_bytes());
-                out.extend([u8::from(header.was_sent_whole), header.label.len() as u8]);
+                out.extend([0, header.label.len() as u8]);
                 out.extend_from_slice(header.label.as_bytes());
             }
         }
@@ -186,31 +177,31 @@ mod tests {
 
     #[test]
     fn the_layout_is_fixed_and_a_cut_header_is_rejected() {
-        let header = Header { digest: 3, total_bytes: 4, was_sent_whole: true, label: "k" };
+        let header = Header { digest: 3, total_bytes: 4, label: "k" };
         let golden: [(Body, &[u8], usize); 5] = [
             (
                 Body::Parts { header, first: 2, bytes: b"xy", is_followed: true },
-                b"\xc1\x04\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\x04\x01\x01kxy",
+                b"\xc1\x04\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\x04\0\x01kxy",
                 2,
             ),
             (
-                Body::Receipt(Receipt { probe: None, finished: Some(5), first_missing: 8, arrived: &[] }),
+                Body::Receipt(Receipt { probe: None, finished: 5, first_missing: 8, arrived: &[] }),
                 b"\xc1\x03\0\0\0\0\0\0\0\x01\xff\xff\xff\xff\0\0\0\x08\x05",
                 0,
             ),
             (
                 Body::Parts { header, first: 2, bytes: b"xy", is_followed: false },
-                b"\xc1\0\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\x04\x01\x01kxy",
+                b"\xc1\0\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\x04\0\x01kxy",
                 2,
             ),
             (
                 Body::Probe { header, number: 2 },
-                b"\xc1\x01\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\x04\x01\x01k",
+                b"\xc1\x01\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\0\0\0\0\x03\0\0\0\x04\0\x01k",
                 0,
             ),
             (
-                Body::Receipt(Receipt { probe: Some(2), finished: None, first_missing: 5, arrived: &[6] }),
-                b"\xc1\x02\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\x05\x06",
+                Body::Receipt(Receipt { probe: Some(2), finished: 0, first_missing: 5, arrived: &[6] }),
+                b"\xc1\x03\0\0\0\0\0\0\0\x01\0\0\0\x02\0\0\0\x05\0\x06",
                 1,
             ),
         ];

@@ -187,15 +187,6 @@ fn a_private_job_drops_no_message_that_only_its_proof_makes_too_large() {
     assert!(!outcome.out.contains("dropped"), "{outcome:#?}");
 }
 
-#[test]
-fn transfers_work_in_both_directions_with_an_earlier_release() {
-    let outcome = splay(
-        &Workspace::with(include_str!("earlier_release.lua")),
-        "sim app.lua -n2 --for=3s --latency=10ms",
-    );
-    assert_eq!(outcome.ended(0).lines(), ["got 3000", "confirmed", "complete"]);
-}
-
 /// Node 1 sends 100 kB of each of two kinds every half second for a minute. Node 2 prints when each `data` was sent, and its delay.
 const STREAMS: &str = "require 'splay.base'
     local self = require('splay.layer').new 'two'

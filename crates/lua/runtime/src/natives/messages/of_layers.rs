@@ -19,7 +19,7 @@ pub(in crate::natives) fn send(
 ) -> Result<Return, NativeError> {
     let socket = open_socket(cx, stack)?;
     with_message(cx, (stack, 2), transfer::MAX_BYTES, None, |kind, bytes, _| {
-        if transfer::is_needed(cx, bytes.len()) {
+        if transfer::is_needed(bytes.len()) {
             return send_large(cx, socket, receivers, kind, bytes);
         }
         for to in receivers {

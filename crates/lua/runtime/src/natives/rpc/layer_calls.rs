@@ -64,7 +64,7 @@ pub(super) fn send(
     call: Option<&mut LayerCall>,
 ) {
     let (socket, kind) = route;
-    if !transfer::is_needed(cx, bytes.len()) {
+    if !transfer::is_needed(bytes.len()) {
         return link::send_to(cx, socket, kind, bytes, to);
     }
     link::charge_send(cx, kind, bytes.len());

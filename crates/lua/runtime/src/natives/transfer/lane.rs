@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use splay_drivers::driver::{Nanos, Window};
-use splay_model::transfer::{Body, Datagram, Header, PART_BYTES, Receipt, WANTS_RECEIPTS};
+use splay_model::transfer::{Body, Datagram, Header, PART_BYTES, Receipt};
 
 use super::{MAX_DATAGRAM_BYTES, Route};
 use crate::vm::reporting::kinds::Kind;
@@ -74,7 +74,7 @@ impl Transfer {
 
     fn header(&self) -> Header<'_> {
         let Order { digest, payload, label, .. } = &self.order;
-        Header { digest: *digest, total_bytes: payload.len() as u32, was_sent_whole: false, label }
+        Header { digest: *digest, total_bytes: payload.len() as u32, label }
     }
 
     fn action(&self, body: Body, kind: Option<Kind>) -> (Route, Action) {
@@ -116,9 +116,10 @@ pub struct Lane {
 }
 
 impl Lane {
-    /// Receivers tell all senders' transfers apart by their numbers, which therefore start at a random one.
+    /// Receivers tell all senders' transfers apart by their numbers, which therefore start at a random one. It's far
+    /// from both ends of the range, so that the numbers before and after it exist.
     pub fn new(label: Rc<str>, random: u64) -> Self {
-        Lane { label, next_id: WANTS_RECEIPTS | random >> 2, ..Lane::default() }
+        Lane { label, next_id: 1 << 63 | random >> 2, ..Lane::default() }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -176,14 +177,14 @@ impl Lane {
         PART_BYTES.min(self.transfers[index].order.payload.len() - part as usize * PART_BYTES)
     }
 
-    /// Sends the [`Lane::next_part`], and returns its transfer's number. `has_room`: a further part can follow it.
+    /// Sends the [`Lane::next_part`]. `has_room`: a further part can follow it.
     pub fn send(
         &mut self,
         now: Nanos,
         (index, part): (usize, u32),
         has_room: bool,
         out: &mut Vec<(Route, Action)>,
-    ) -> u64 {
+    ) {
         let (number, is_repair) = (self.next_packet(), self.lost.pop_front().is_some());
         let (length, transfer) = (self.part_bytes((index, part)), &mut self.transfers[index]);
         if is_repair {
@@ -208,7 +209,6 @@ impl Lane {
             is_repair,
         });
         (self.bytes_in_flight, self.sent_at) = (self.bytes_in_flight + length, now);
-        transfer.id
     }
 
     /// Asks for a transfer's receipt.
@@ -225,7 +225,7 @@ impl Lane {
         if let Some((_, sent_at)) = probe {
             window.measure(now, sent_at, false);
         }
-        for i in (0..8).rev().filter(|i| receipt.finished.unwrap_or(0) >> i & 1 == 1) {
+        for i in (0..8).rev().filter(|i| receipt.finished >> i & 1 == 1) {
             self.confirm(now, id - 1 - i, &Receipt::COMPLETE, false, window);
         }
         self.confirm(now, id, receipt, receipt.probe.is_none(), window);

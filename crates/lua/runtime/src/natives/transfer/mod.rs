@@ -18,13 +18,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use splay_drivers::driver::{Nanos, SocketId};
-use splay_drivers::real::perimeter::Perimeter;
 use splay_model::departure::{Cause, Departure, DepartureKind};
-use splay_model::transfer::{Body, Datagram, WANTS_RECEIPTS};
+use splay_model::transfer::{Body, Datagram};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::messages::MAX_DATAGRAM_BYTES;
-use super::rpc::{link, perimeter, urpc};
+use super::rpc::{link, urpc};
 use crate::vm::Ctx;
 use crate::vm::reporting::kinds::Kind;
 use crate::vm::reporting::traffic::Dequeued;
@@ -124,22 +123,8 @@ pub(super) fn is_lossy(cx: &Ctx) -> bool {
 
 /// Whether a payload has to be a transfer, rather than one datagram.
 #[inline]
-pub(super) fn is_needed(cx: &Ctx, bytes: usize) -> bool {
-    bytes > PACKET_BYTES && !is_kept_whole(cx, bytes)
-}
-
-#[inline(never)]
-fn is_kept_whole(cx: &Ctx, bytes: usize) -> bool {
-    let (is_wanted, fits) =
-        (perimeter(cx).is_some_and(Perimeter::keeps_datagrams_whole), bytes <= MAX_DATAGRAM_BYTES);
-    if is_wanted && !fits {
-        cx.warn_of_layer(
-            "a layer sent more than 64 kB at once, which the job's instances on splayds of release 0.5.0 or earlier can't \
-             receive; keep the job off them with --splayd-version"
-                .to_owned(),
-        );
-    }
-    is_wanted && fits
+pub(super) fn is_needed(bytes: usize) -> bool {
+    bytes > PACKET_BYTES
 }
 
 /// Starts a transfer, and counts its payload.
@@ -218,7 +203,7 @@ fn handle(cx: &Ctx, socket: SocketId, datagram: Datagram, from: SocketAddr) -> O
                 receiver.admit(cx.now(), id, &header).and_then(|()| receiver.on_parts(id, first, bytes));
             drop(receiver);
             let payload = taken.map_err(|Full| warn_of_full_buffer(cx)).ok()?;
-            if id & WANTS_RECEIPTS != 0 && (!is_followed || payload.is_some()) {
+            if !is_followed || payload.is_some() {
                 confirm_later(cx, &transfers, (id, socket, from));
             }
             // The handler may run for a long time.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rustc_hash::FxHashSet;
-use splay_model::transfer::{Body, Datagram, Header, PART_BYTES, Receipt, WANTS_RECEIPTS};
+use splay_model::transfer::{Body, Datagram, Header, PART_BYTES, Receipt};
 
 use super::MAX_BYTES;
 
@@ -90,8 +90,8 @@ impl Receiver {
             }
             None => (if self.is_finished(id) { Receipt::COMPLETE.first_missing } else { 0 }, &[][..]),
         };
-        let bit = |i| u8::from(self.is_finished(id - 1 - i)) << i;
-        let finished = (id & WANTS_RECEIPTS != 0).then(|| (0..EARLIER_TRANSFERS).map(bit).sum());
+        let bit = |i| u8::from(self.is_finished(id.wrapping_sub(1 + i))) << i;
+        let finished = (0..EARLIER_TRANSFERS).map(bit).sum();
         let receipt =
             Receipt { probe, finished, first_missing, arrived: &arrived[..arrived.len().min(PART_BYTES)] };
         Datagram { transfer: id, body: Body::Receipt(receipt) }.encode()
@@ -115,9 +115,6 @@ impl Receiver {
             (header.digest, header.total_bytes as usize, header.part_count());
         if let Some(incoming) = self.open.get_mut(&id) {
             incoming.heard_at = now;
-        } else if header.was_sent_whole {
-            // Repairing the datagram of an earlier release would deliver it twice.
-            self.finished[0].insert(id);
         } else if !self.is_finished(id) && (1..=MAX_BYTES).contains(&total_bytes) {
             if self.open.len() >= MAX_OPEN_TRANSFERS {
                 return Err(Full);

@@ -23,8 +23,8 @@ struct Peer {
     lanes: VecDeque<Lane>,
     /// Of the transfers that haven't ended.
     queued_bytes: usize,
-    /// It has release 0.6 or 0.7, and only sends receipts when it's probed. `None` until its first receipt.
-    is_old: Option<bool>,
+    /// It has sent a receipt. Until then, every part asks for its own.
+    has_answered: bool,
     /// When a transfer last ended.
     ended_at: Nanos,
     /// Its entry in `Sender::timers`, which may be earlier than needed.
@@ -42,8 +42,8 @@ impl Peer {
         // What a silent lane has in flight is probably lost, so it only counts against that lane.
         let answering = self.lanes.iter().filter(|lane| !lane.is_silent());
         let mut in_flight: usize = answering.map(|lane| lane.bytes_in_flight).sum();
-        let (mut has_sent, mut passes, mut is_full, mut to_probe) = (false, 0, false, BTreeSet::new());
-        let shares_receipts = self.is_old == Some(false) && self.lanes.len() == 1;
+        let (mut has_sent, mut passes, mut is_full) = (false, 0, false);
+        let shares_receipts = self.has_answered && self.lanes.len() == 1;
         while passes < self.lanes.len() {
             let lane = &mut self.lanes[0];
             passes += 1;
@@ -55,11 +55,10 @@ impl Peer {
                     (if lane.is_silent() { lane.bytes_in_flight } else { 0 }, lane.part_bytes(part));
                 let room = self.window.room(in_flight + own);
                 if bytes <= room {
-                    let id = lane.send(now, part, shares_receipts && bytes + PART_BYTES <= room, out);
+                    lane.send(now, part, shares_receipts && bytes + PART_BYTES <= room, out);
                     self.window.on_sent(now, bytes);
                     (has_sent, passes) = (true, 0);
                     in_flight += if lane.is_silent() { 0 } else { bytes };
-                    to_probe.extend((self.is_old == Some(true)).then_some(id));
                 } else {
                     is_full |= !lane.is_silent();
                 }
@@ -68,10 +67,6 @@ impl Peer {
         }
         if has_sent || is_full {
             self.window.on_burst(now, in_flight, is_full);
-        }
-        for id in to_probe {
-            let (lane, index, _) = self.find(id).expect("it has just sent a part");
-            lane.probe(now, index, out);
         }
     }
 }
@@ -107,7 +102,14 @@ impl Sender {
         let (to, digest) = (order.to, order.digest);
         let peer = self.peers.entry(to).or_insert_with(|| {
             let (window, lanes) = (Window::default(), VecDeque::new());
-            Box::new(Peer { window, lanes, queued_bytes: 0, is_old: None, ended_at: now, due: Nanos::MAX })
+            Box::new(Peer {
+                window,
+                lanes,
+                queued_bytes: 0,
+                has_answered: false,
+                ended_at: now,
+                due: Nanos::MAX,
+            })
         });
         peer.queued_bytes += order.payload.len();
         let at = peer.lanes.iter().position(|lane| lane.label == order.label).unwrap_or_else(|| {
@@ -175,7 +177,7 @@ impl Sender {
     pub fn on_receipt(&mut self, now: Nanos, id: u64, receipt: &Receipt) {
         let Some(&to) = self.receivers.get(&id) else { return };
         let peer = self.peers.get_mut(&to).expect("a peer outlives its transfers");
-        peer.is_old = Some(receipt.finished.is_none());
+        peer.has_answered = true;
         let (lane, _, window) = peer.find(id).expect("the transfer hasn't ended");
         lane.on_receipt(now, id, receipt, window);
         self.advance(now, to);
