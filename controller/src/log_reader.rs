@@ -1,9 +1,9 @@
 //! Reads a job's log: merges the blocks of all splayds by time, as lines or as reports.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
-use splay_protocol::job_reports::{JobReport, ReportKind, frame_content, read_reports};
+use splay_protocol::job_reports::{JobReport, ReportKind, frame_content, read_reports, sample_lines};
 use splay_protocol::log_lines::{LineKind, LogRecord, read_lines};
 
 use crate::store::{BlockInfo, Store, StoreError};
@@ -24,6 +24,8 @@ pub struct OwnedLine {
     pub kind: LineKind,
     /// Bytes as the program wrote them, without the line end.
     pub text: Vec<u8>,
+    /// See [`LogFilter::marks_samples`].
+    pub is_sample: bool,
 }
 
 /// Conditions on log lines. An empty or absent field matches every line.
@@ -39,6 +41,8 @@ pub struct LogFilter {
     pub to_us: Option<u64>,
     /// Text that the line contains.
     pub text: Option<String>,
+    /// Whether to find out which lines are the text of a sample, which means reading the reports too.
+    pub marks_samples: bool,
 }
 
 impl LogFilter {
@@ -69,6 +73,7 @@ pub fn uncompress_lines(data: &[u8], at_us: u64, filter: &LogFilter) -> Vec<Owne
         number: 0,
         kind: LineKind::System,
         text: text.into_bytes(),
+        is_sample: false,
     };
     let block = match uncompress(data) {
         Ok(block) => block,
@@ -76,8 +81,14 @@ pub fn uncompress_lines(data: &[u8], at_us: u64, filter: &LogFilter) -> Vec<Owne
             return vec![broken(at_us, format!("a block of log lines cannot be unpacked: {error}"))];
         }
     };
-    let mut wanted = Vec::new();
-    for line in read_lines(&block) {
+    let (mut wanted, mut samples) = (Vec::new(), BTreeSet::new());
+    if filter.marks_samples {
+        match uncompress_entries(data).and_then(|entries| sample_lines(&entries)) {
+            Ok(found) => samples = found,
+            Err(error) => wanted.push(broken(at_us, format!("a block of reports cannot be read: {error}"))),
+        }
+    }
+    for (index, line) in (0..).zip(read_lines(&block)) {
         match line {
             Ok(line) if filter.matches(&line) => wanted.push(OwnedLine {
                 at_us: line.at_us,
@@ -85,6 +96,7 @@ pub fn uncompress_lines(data: &[u8], at_us: u64, filter: &LogFilter) -> Vec<Owne
                 number: line.number,
                 kind: line.kind,
                 text: line.text.to_vec(),
+                is_sample: samples.contains(&index),
             }),
             Ok(_) => {}
             Err(error) => {
@@ -150,14 +162,19 @@ fn uncompress_reports(data: &[u8]) -> Result<Vec<JobReport>, String> {
 
 /// Merges the reports of a compressed block with its uncompressed lines.
 fn reports_among(lines: &[u8], data: &[u8]) -> Result<Vec<JobReport>, String> {
+    read_reports(lines, &uncompress_entries(data)?)
+}
+
+/// The block of reports that follows a compressed block of lines.
+fn uncompress_entries(data: &[u8]) -> Result<Vec<u8>, String> {
     let end_of_lines =
         zstd::zstd_safe::find_frame_compressed_size(data).map_err(zstd::zstd_safe::get_error_name)?;
-    let entries = match frame_content(&data[end_of_lines..]) {
-        Some([]) => Some(Vec::new()),
-        Some(compressed) => Some(uncompress(compressed).map_err(|error| error.to_string())?),
-        None => None,
-    };
-    read_reports(lines, entries.as_deref())
+    match frame_content(&data[end_of_lines..]) {
+        Some([]) => Ok(Vec::new()),
+        Some(compressed) => uncompress(compressed).map_err(|error| error.to_string()),
+        None if data.len() == end_of_lines => Ok(Vec::new()),
+        None => Err("its reports are cut short".to_owned()),
+    }
 }
 
 fn uncompress(data: &[u8]) -> std::io::Result<Vec<u8>> {
@@ -351,9 +368,26 @@ mod tests {
         let kinds = |data: &[u8]| -> Vec<_> {
             JobReport::of_block(data, 0, &all).into_iter().map(|report| report.what).collect()
         };
-        assert_eq!(kinds(&old), [ReportKind::UntypedLine { kind: "out".into(), text: "hi".into() }]);
+        assert_eq!(kinds(&old), [ReportKind::Output { kind: "out".into(), text: "hi".into() }]);
         assert_eq!(kinds(&new), [ReportKind::Output { kind: "out".into(), text: "hi".into() }, reached]);
         assert!(matches!(kinds(&new[..new.len() - 1])[..], [ReportKind::Lost { .. }]));
+    }
+
+    #[test]
+    fn only_a_report_makes_a_line_a_sample() {
+        use splay_protocol::job_reports::{Entry, append_frame, push_entry};
+        let (mut lines, mut entries) = (Vec::new(), Vec::new());
+        for number in 1..=3 {
+            let text = b"measured hops 3";
+            push_line(&mut lines, LogRecord { at_us: 5, position: 1, number, kind: LineKind::Out, text });
+        }
+        let sample = ReportKind::Sample { name: "hops".into(), value: 3.0, key: String::new() };
+        push_entry(&mut entries, 5, 1, 1, &Entry::Report(sample));
+        push_entry(&mut entries, 5, 1, 1, &Entry::Text);
+        let mut data = zstd::bulk::compress(&lines, 1).unwrap();
+        append_frame(&mut data, &zstd::bulk::compress(&entries, 1).unwrap());
+        let read = uncompress_lines(&data, 0, &LogFilter { marks_samples: true, ..LogFilter::default() });
+        assert_eq!(Vec::from_iter(read.iter().map(|line| line.is_sample)), [false, true, false]);
     }
 
     #[test]

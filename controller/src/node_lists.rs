@@ -4,7 +4,7 @@ use std::io::{self, BufWriter, ErrorKind, Write as _};
 
 use anyhow::ensure;
 use clap::ValueEnum;
-use splay_model::seed::Seeding;
+use splay_model::seed::Seed;
 use splay_model::{ListType, NodeLists, loopback_nodes};
 
 /// Options of `splay-controller lists`.
@@ -25,9 +25,6 @@ pub struct NodeListOptions {
     /// Seed for random lists
     #[arg(long, value_name = "SEED", default_value = "1")]
     seed: u64,
-    /// Version of the seeding scheme; 1 reproduces the lists of releases up to 0.3.0
-    #[arg(long, value_name = "VERSION", default_value_t)]
-    seeding: Seeding,
     /// Print only the table for the instance at this position, starting at 1
     #[arg(long, value_name = "P", value_parser = clap::value_parser!(u32).range(1..))]
     position: Option<u32>,
@@ -51,13 +48,8 @@ impl From<ListKind> for ListType {
 /// Prints one job table per line.
 pub fn print_node_lists(options: &NodeListOptions) -> anyhow::Result<()> {
     let nodes = loopback_nodes(options.instances, options.first_port)?;
-    let lists = NodeLists::new(
-        "list",
-        nodes,
-        options.list_type.into(),
-        options.list_size,
-        options.seeding.seed(options.seed),
-    )?;
+    let lists =
+        NodeLists::new("list", nodes, options.list_type.into(), options.list_size, Seed::new(options.seed))?;
     let mut out = BufWriter::new(io::stdout().lock());
     let positions = match options.position {
         Some(position) => {

@@ -16,6 +16,7 @@ use bytes::Bytes;
 use ring::signature::{ED25519, UnparsedPublicKey};
 use serde::Deserialize;
 use serde_bytes::ByteBuf;
+use splay_protocol::release::{RELEASE, check_session};
 use splay_protocol::session::{
     Challenge, DecodeError, Enrol, Hello, MAX_MESSAGE_BYTES, Notice, ProbeReply, RefusedCode, ToController,
     ToSplayd, VERSION, decode, encode, signed_text,
@@ -149,7 +150,11 @@ impl Sessions {
         seen: Option<&[u8]>,
     ) -> Result<(String, u64, mpsc::Receiver<SessionMessage>), SessionError> {
         let nonce: [u8; 32] = rand::random();
-        let challenge = Challenge { version: VERSION, nonce: ByteBuf::from(nonce.to_vec()) };
+        let challenge = Challenge {
+            version: VERSION,
+            nonce: ByteBuf::from(nonce.to_vec()),
+            release: Some(RELEASE.to_owned()),
+        };
         send(socket, encode(&ToSplayd::Challenge(challenge))).await?;
         let first = tokio::select! {
             first = timeout(HELLO_TIMEOUT, receive(socket)) => first,
@@ -169,6 +174,8 @@ impl Sessions {
         }
         self.check_signature(&nonce, &hello, seen)?;
         check_info(&hello)?;
+        // With any code that is final, the splayd would exit and take its instances with it.
+        check_session(&hello.info.version, RELEASE).map_err(|reason| refused(RefusedCode::Busy, reason))?;
         let key = hex::encode(&*hello.key);
         let known = self.store.splayd_by_key(&key).await?;
         if known.as_ref().is_some_and(|record| record.revoked) {
@@ -366,7 +373,7 @@ impl Sessions {
                     let report = CheckedReport::unreadable(report.sequence, job, &error.to_string());
                     return self.send_event(Event::Report(splayd.to_owned(), report), fault).await;
                 }
-                // A newer splayd can send unknown messages, which are ignored.
+                // Unknown messages are ignored, so that the protocol can grow.
                 if error.to_string().contains("Unknown Variant") {
                     tracing::warn!(splayd, "unknown message ignored: {error}");
                     return Ok(None);
@@ -522,9 +529,7 @@ fn encode_nodes(head: &SharedNodeList, positions: &[(u32, u32)]) -> Vec<u8> {
     for (seat, position) in positions {
         bytes.extend_from_slice(format!("li{seat}ei{position}ee").as_bytes());
     }
-    bytes.push(b'e');
-    bytes.extend_from_slice(if head.unproven { b"8:unproveni1e" } else { b"" });
-    bytes.extend_from_slice(if head.whole { b"5:wholei1eee" } else { b"ee" });
+    bytes.extend_from_slice(b"eee");
     bytes
 }
 
@@ -545,8 +550,6 @@ mod tests {
                 packed: packed.clone(),
                 list_type: ListType::Random,
                 list_size: 7,
-                unproven: packed.is_some(),
-                whole: !nodes.is_empty(),
             };
             let positions = vec![(4, 1), (10, 2)];
             let whole = JobNodes {
@@ -556,8 +559,6 @@ mod tests {
                 positions: positions.clone(),
                 list_type: ListType::Random,
                 list_size: 7,
-                unproven: head.unproven.into(),
-                whole: head.whole.into(),
             };
             assert_eq!(encode_nodes(&head, &positions), encode(&ToSplayd::Nodes(whole)));
         }

@@ -25,4 +25,5 @@ mod standby;
 mod storage;
 mod submissions;
 mod takeover;
+mod upgrade;
 mod upkeep;

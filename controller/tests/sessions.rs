@@ -56,6 +56,13 @@ async fn only_splayds_with_a_token_or_known_key_can_connect() {
     let later =
         |own: &Identity, nonce: &[u8]| own.enrol(Hello { version: 2, ..own.hello(nonce, vec![], "a") });
     assert_eq!(refused(&one, later).await, RefusedCode::Version);
+    // A splayd of another release has to try again, and doesn't use up the token.
+    for release in ["0.0.1", "999.0.0"] {
+        let mut other = Identity::new("one", 1, &join);
+        other.info.version = release.to_owned();
+        let code = refused(&other, |own, nonce| own.enrol(own.hello(nonce, vec![], "a"))).await;
+        assert_eq!(code, RefusedCode::Busy, "{release}");
+    }
     // The token works once. An enrolled splayd can return without a token, and also with the old
     // one.
     let (mut socket, nonce) = one.dial().await.unwrap();
@@ -162,7 +169,7 @@ async fn protocol_errors_end_only_the_session_that_causes_them() {
             other => panic!("{number}: {other:?}"),
         }
     }
-    // Messages of a later version are ignored.
+    // Unknown messages are ignored.
     let splayd = Identity::new("later", 0, &join);
     let (mut socket, nonce) = splayd.dial().await.unwrap();
     send_message(&mut socket, &splayd.enrol(splayd.hello(&nonce, vec![], "a"))).await.unwrap();

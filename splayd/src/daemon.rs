@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use splay_drivers::real::perimeter::is_elsewhere;
-use splay_model::seed::Seeding;
 use splay_protocol::join::JoinToken;
+use splay_protocol::release::RELEASE;
 use splay_protocol::session::{Leave, RefusedCode, SplaydInfo, ToController};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Notify, mpsc, watch};
@@ -68,7 +68,7 @@ fn describe_splayd(config: &Config) -> SplaydInfo {
         name: config.name.clone(),
         labels: config.labels.clone(),
         address: config.address.clone(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: RELEASE.to_owned(),
         os: std::env::consts::OS.to_owned(),
         architecture: std::env::consts::ARCH.to_owned(),
         kernel: system.release().to_string_lossy().into_owned(),
@@ -79,12 +79,6 @@ fn describe_splayd(config: &Config) -> SplaydInfo {
         place: config.place,
         native: config.native_libraries.clone(),
         degraded: confine::degraded(config),
-        proofs: 1,
-        access: 2,
-        faults: 2,
-        cores: 1,
-        seeding: Seeding::default().into(),
-        more_seats: 1,
         ephemeral: 0,
     }
 }

@@ -67,12 +67,6 @@ pub struct JobHost {
     ports: PortAllocator,
     files: FileCache,
     settings: Settings,
-    /// True if the controller stores [`Event::Counters`].
-    wants_counters: bool,
-    /// The controller knows the usage of running instances.
-    wants_usage: bool,
-    /// True if the controller stores [`Event::Views`].
-    wants_views: bool,
     folder: PathBuf,
     generation: u64,
     next_status: Instant,
@@ -103,9 +97,6 @@ impl JobHost {
             ports,
             files,
             settings: Settings::default(),
-            wants_counters: false,
-            wants_usage: false,
-            wants_views: false,
             folder,
             generation: 0,
             next_status: Instant::now(),
@@ -144,9 +135,6 @@ impl JobHost {
     /// Handles a new session.
     pub fn session_opened(&mut self, welcome: Welcome) {
         self.apply_settings(welcome.settings);
-        self.wants_counters = welcome.counters == 1;
-        self.wants_usage = welcome.usage == 1;
-        self.wants_views = welcome.views == 1;
         self.next_status = Instant::now();
         for (id, job) in &self.jobs {
             self.request_files(id, job);
@@ -266,7 +254,7 @@ impl JobHost {
                     host.send_unnumbered(ToController::Links(loads));
                 }
                 let instances: Vec<_> = std::mem::take(&mut job.usage).into_iter().collect();
-                for part in instances.chunks(USAGES_PER_MESSAGE).filter(|_| host.wants_usage) {
+                for part in instances.chunks(USAGES_PER_MESSAGE) {
                     host.send_unnumbered(ToController::Usage(JobUsage {
                         job: id.clone(),
                         instances: part.to_vec(),
@@ -361,21 +349,19 @@ impl JobHost {
         instances as f64 / f64::from(self.config.max_instances)
     }
 
-    /// Reports the work of a job's instances, if the controller wants it.
+    /// Reports the work of a job's instances.
     fn report_counters(&self, id: &str, rows: Vec<CounterRow>) {
-        if self.wants_counters && !rows.is_empty() {
+        if !rows.is_empty() {
             self.report(local_us(), Event::Counters(Counters { job: id.to_owned(), rows }));
         }
     }
 
-    /// Reports what instances show of themselves, if the controller wants it.
+    /// Reports what instances show of themselves.
     fn report_views(&self, id: &str, mut views: Vec<InstanceView>) {
-        if self.wants_views {
-            let clock = self.shared.clock();
-            views.iter_mut().for_each(|shown| shown.at_us = clock.to_controller(id, shown.at_us));
-            drop(clock);
-            self.report(local_us(), Event::Views(Views { job: id.to_owned(), views }));
-        }
+        let clock = self.shared.clock();
+        views.iter_mut().for_each(|shown| shown.at_us = clock.to_controller(id, shown.at_us));
+        drop(clock);
+        self.report(local_us(), Event::Views(Views { job: id.to_owned(), views }));
     }
 
     /// Reports a job as done when no more reports can follow, or the controller does not wait for them.

@@ -29,6 +29,7 @@ use splay_drivers::real::RealDriver;
 use splay_drivers::real::perimeter::{Perimeter, PerimeterConfig};
 use splay_import::churn::expand_schedule;
 use splay_model::churn::ChurnSchedule;
+use splay_model::environment::Environment;
 use splay_model::groups::Groups;
 use splay_model::seed::Seed;
 use splay_model::topology::{SiteNames, Sites, Topology};
@@ -68,7 +69,7 @@ pub(crate) struct JobContext {
     /// Rate limits and the emulated network, if there are any.
     pub traffic: Option<Arc<JobTraffic>>,
     pub perimeter: Arc<Perimeter>,
-    /// `None`: the job has no churn, or its controller hasn't sent the schedule.
+    /// `None`: the job has no churn, or its files lack the schedule.
     pub churn: Option<Arc<ChurnSchedule>>,
     pub faults: Option<JobFaults>,
     /// Workers that are still loading instances.
@@ -259,12 +260,12 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
     let directory = file.parent().map(Path::to_owned);
     let program = Program::from_source(&setup.app, &source, directory).map_err(|error| error.to_string())?;
     let seed = setup.seed.parse().map_err(|_| format!("seed `{}`: not a number", setup.seed))?;
-    let seed = setup.seeding.seed(seed);
+    let seed = Seed::new(seed);
     let lists = build_lists(&setup, nodes, seed)?;
     let placed = place_nodes(&setup, nodes, seed)?;
     let sites = placed.as_ref().map_or_else(Sites::default, |(topology, sites)| {
         Sites::new(
-            setup.environment.site_names.clone().unwrap_or(SiteNames::Numbered(String::new())),
+            setup.emulation.site_names.clone().unwrap_or(SiteNames::Numbered(String::new())),
             topology,
             sites,
         )
@@ -304,9 +305,11 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
 
 fn build_lists(setup: &JobSetup, nodes: &JobNodes, seed: Seed) -> Result<NodeLists, String> {
     let size = (nodes.list_size > 0).then_some(nodes.list_size);
+    let environment =
+        Environment { variables: setup.environment.clone(), cores: setup.emulation.node_cores() };
     let lists = NodeLists::new(setup.job.as_str(), nodes.nodes.clone(), nodes.list_type, size, seed)
         .map_err(|error: ListError| error.to_string())?
-        .with_name(&setup.name, &setup.environment)
+        .with_name(&setup.name, &environment)
         .with_etcd(&setup.etcd);
     match local_positions(nodes).find(|at| *at == 0 || *at > lists.total()) {
         Some(position) => Err(format!("position {position}: the job has {} nodes", lists.total())),
@@ -316,7 +319,7 @@ fn build_lists(setup: &JobSetup, nodes: &JobNodes, seed: Seed) -> Result<NodeLis
 
 fn build_perimeter(setup: &JobSetup, nodes: &JobNodes) -> Perimeter {
     let perimeter = Perimeter::new(PerimeterConfig {
-        key: setup.key.clone().map(|key| key.0),
+        key: setup.key.0.clone(),
         is_private: setup.private == 1,
         ports_per_node: setup.limits.ports,
         machine_ports: setup.machine_ports.0..=setup.machine_ports.1,
@@ -329,8 +332,7 @@ fn build_perimeter(setup: &JobSetup, nodes: &JobNodes) -> Perimeter {
 /// Gives the perimeter a node list that [`build_lists`] has checked.
 fn set_members(perimeter: &Perimeter, nodes: &JobNodes) {
     let own: Vec<_> = local_positions(nodes).map(|position| &nodes.nodes[position as usize - 1]).collect();
-    perimeter.set_nodes(&nodes.nodes, &own, nodes.unproven == 1);
-    perimeter.keep_datagrams_whole(nodes.whole == 1);
+    perimeter.set_nodes(&nodes.nodes, &own);
 }
 
 /// A topology, and the site of each node.
@@ -341,12 +343,12 @@ fn place_nodes(setup: &JobSetup, nodes: &JobNodes, seed: Seed) -> Result<Option<
     let Some(order) = &setup.topology else { return Ok(None) };
     let wrong = |error: &dyn std::fmt::Display| format!("topology `{}`: {error}", order.path);
     let text = std::fs::read_to_string(setup.files.join(&order.path)).map_err(|error| wrong(&error))?;
-    // Controllers of releases 0.1.0 and 0.2.0 send the user's file, in any format.
+    // A stored job can have the user's own file, in any format.
     let topology = splay_import::topology::parse(&text).map_err(|error| wrong(&error))?;
     let shuffled = (order.shuffled == 1).then_some(seed);
-    let pins = setup.environment.pins.clone().unwrap_or_default();
+    let pins = &setup.emulation.pins;
     pins.check(topology.sites())?;
-    let groups = Groups::of_environment(&setup.environment.variables, nodes.nodes.len() as u32);
+    let groups = Groups::of_environment(&setup.environment, nodes.nodes.len() as u32);
     let sites = pins.place(&groups, nodes.nodes.len(), topology.sites(), shuffled);
     Ok(Some((Arc::new(topology), sites)))
 }
@@ -360,9 +362,8 @@ fn build_traffic(
     seed: Seed,
 ) -> Result<Option<Arc<JobTraffic>>, String> {
     let limits = &setup.limits;
-    let groups = Groups::of_environment(&setup.environment.variables, nodes.nodes.len() as u32)
-        .with_access(&setup.environment.variables)?;
-    setup.environment.check()?;
+    let groups = Groups::of_environment(&setup.environment, nodes.nodes.len() as u32)
+        .with_access(&setup.environment)?;
     let mut emulation = EmulatedNetwork::of_job(placed, &groups, &nodes.nodes, limits.ports, seed);
     if let Some(JobFaults { plan, .. }) = faults {
         emulation = Some(EmulatedNetwork::faulty(
@@ -373,10 +374,7 @@ fn build_traffic(
             seed,
         ));
     }
-    let mut emulation = emulation.map(|network| network.with_queues(setup.environment.queues));
-    if setup.environment.has_own_links {
-        emulation = emulation.map(EmulatedNetwork::with_own_links);
-    }
+    let emulation = emulation.map(|network| network.with_queues(setup.emulation.queues()).with_own_links());
     let rates = [
         limits.send_bytes_per_second,
         limits.receive_bytes_per_second,

@@ -2,6 +2,7 @@
 //! (u32, big-endian) and a bencoded message of at most [`MAX_MESSAGE_BYTES`]. Times are local, in
 //! microseconds since 1970.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
 
@@ -9,13 +10,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use splay_model::Limits;
-use splay_model::environment::Environment;
 use splay_model::message_kind::CountsByKind;
-use splay_model::seed::Seeding;
 use splay_protocol::session::{
     Ending, InstanceView, JobKey, JobNodes, LinkLoads, LiveNodes, MAX_MESSAGE_BYTES, OwnEnd, ShippedFile,
     TopologyOrder, UsageTotals, decode, encode,
 };
+use splay_protocol::submission::Emulation;
 
 use crate::confine::Confinement;
 
@@ -78,12 +78,11 @@ pub struct JobSetup {
     /// Values of `arg`.
     pub arguments: Vec<String>,
     /// Values of `job.env`.
-    pub environment: Environment,
+    pub environment: BTreeMap<String, String>,
+    pub emulation: Emulation,
     /// Limits of each instance.
     pub limits: Limits,
     pub seed: String,
-    #[serde(default = "Seeding::unnamed")]
-    pub seeding: Seeding,
     /// Hosts that instances may not contact.
     pub blacklist: Vec<String>,
     /// Number of workers.
@@ -107,8 +106,7 @@ pub struct JobSetup {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub controller: String,
     /// Secret by which the instances recognise each other.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key: Option<JobKey>,
+    pub key: JobKey,
     /// 1: only the job's own instances reach it.
     pub private: u8,
     /// First and last port that this machine gives to jobs.

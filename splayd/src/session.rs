@@ -14,6 +14,7 @@ use rand::RngExt as _;
 use rustls::pki_types::ServerName;
 use serde_bytes::ByteBuf;
 use splay_protocol::join::JoinToken;
+use splay_protocol::release::{RELEASE, check_session};
 use splay_protocol::session::{
     Challenge, Enrol, Hello, HostedJob, JobNodes, MAX_MESSAGE_BYTES, PATH, Probe, Refused, RefusedCode,
     SplaydInfo, ToController, ToSplayd, VERSION, Welcome, decode, encode, signed_text,
@@ -163,7 +164,7 @@ pub async fn open(
 ) -> Result<(Socket, Welcome), SessionError> {
     let broken = |message: String| SessionError::Broken { url: config.address.url.clone(), message };
     let mut socket = open_socket(config).await?;
-    let Challenge { version, nonce } = match receive(&mut socket).await.map_err(broken)? {
+    let Challenge { version, nonce, release } = match receive(&mut socket).await.map_err(broken)? {
         ToSplayd::Challenge(challenge) => challenge,
         ToSplayd::Refused(Refused { code, reason }) => return Err(SessionError::Refused(reason, code)),
         _ => return Err(broken("the first message was not a challenge".to_owned())),
@@ -171,6 +172,9 @@ pub async fn open(
     if version != VERSION {
         return Err(SessionError::Version(version));
     }
+    let outdated =
+        || format!("the controller is older than this splayd's release, {RELEASE}; upgrade the controller");
+    check_session(RELEASE, &release.ok_or_else(|| broken(outdated()))?).map_err(broken)?;
     // The signature covers the pinned certificate, or nothing if the system's root certificates are
     // trusted.
     let pinned =

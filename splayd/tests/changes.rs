@@ -36,8 +36,6 @@ fn nodes(ports: &[u16], positions: &[(u32, u32)]) -> JobNodes {
         list_type: ListType::Head,
         packed: Default::default(),
         list_size: 0,
-        unproven: 0,
-        whole: 0,
     }
 }
 

@@ -32,7 +32,7 @@ async fn a_job_runs_from_deployment_to_its_end() {
 
     controller.settle_clock(&mut session).await;
     let mut order = job("j1", 3, HELLO);
-    order.environment.variables.insert("colour".into(), "blue".into());
+    order.environment.insert("colour".into(), "blue".into());
     order.arguments = vec!["one".into()];
     let at_us = controller.start(&mut session, &order, HELLO, Duration::from_millis(300)).await;
     assert_eq!(splayd.jobd_pids().len(), 1);
@@ -421,8 +421,6 @@ async fn invalid_jobs_are_refused() {
         positions: vec![(1, 1), (2, 2)],
         list_type: splay_model::ListType::Head,
         list_size: 0,
-        unproven: 0,
-        whole: 0,
     };
     session.send(ToSplayd::Nodes(nodes)).await;
     session.send(ToSplayd::Load(JobRef { job: "j2".into() })).await;

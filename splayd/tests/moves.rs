@@ -56,6 +56,17 @@ async fn a_splayd_moves_to_another_controller() {
 }
 
 #[tokio::test]
+async fn a_splayd_waits_until_its_controller_is_upgraded() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut controller = FakeController::new().await;
+    let _splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
+    for release in [None, Some("0.0.1")] {
+        assert!(!controller.is_greeted_as(release).await, "{release:?}");
+    }
+    controller.welcome().await;
+}
+
+#[tokio::test]
 async fn a_revoked_splayd_joins_with_a_new_key() {
     let folder = tempfile::tempdir().unwrap();
     let controller = FakeController::new().await;

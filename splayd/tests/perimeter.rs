@@ -73,7 +73,7 @@ impl Machine {
 fn order(id: &str, seats: u32, source: &str, arguments: &[&str]) -> JobOrder {
     JobOrder {
         arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect(),
-        environment: std::collections::BTreeMap::from([("KEY".to_owned(), "secret".to_owned())]).into(),
+        environment: std::collections::BTreeMap::from([("KEY".to_owned(), "secret".to_owned())]),
         limits: Limits { ports: 3, ..Limits::default() },
         ..job(id, seats, source)
     }
@@ -91,7 +91,7 @@ fn reaches(calls: &str, others: &str) -> Vec<String> {
 
 /// Makes a probe try to end the job, and wait long for the answers that must come.
 fn ends_job(order: &mut JobOrder) {
-    order.environment.variables.insert("END".to_owned(), "yes".to_owned());
+    order.environment.insert("END".to_owned(), "yes".to_owned());
     order.arguments.push("20".to_owned());
 }
 
@@ -138,16 +138,6 @@ async fn a_private_job_gets_the_answers_of_a_public_one() {
     // The answer to a message is a message to the job's port.
     expected[3] = "messages: closed".to_owned();
     assert_eq!(machine.probe(server(), private).await[1], expected);
-}
-
-#[tokio::test]
-async fn callers_need_no_proof_if_members_have_none() {
-    let mut with_older_splayd = Machine::start("28200-28239").await;
-    with_older_splayd.controller.unproven = 1;
-    assert_eq!(with_older_splayd.probe(server(), |_| {}).await[1], reaches(ALL, "open"));
-    let mut with_older_controller = Machine::start("28240-28279").await;
-    let served = JobOrder { key: None, ..server() };
-    assert_eq!(with_older_controller.probe(served, |_| {}).await[0], reaches(ALL, "open"));
 }
 
 /// Calls a test's UDP socket, and then itself. After a line from the test's listener it calls itself once more.
@@ -275,36 +265,4 @@ end)
             "other address: Cannot assign requested address"
         ]
     );
-}
-
-/// Sends a layer's message of `arg[2]` bytes to a test's UDP socket.
-const LARGE_SENDER: &str = r#"require "splay.base"
-local self = require("splay.layer").new "load"
-events.run(function()
-  self.send({ ip = "127.0.0.1", port = tonumber(arg[1]) }, "data", ("x"):rep(arg[2]))
-  events.sleep(0.2)
-  print "sent all"
-end)
-"#;
-
-#[tokio::test]
-async fn a_layer_sends_whole_datagrams_to_releases_that_know_no_parts() {
-    let mut machine = Machine::start("28400-28439").await;
-    for (index, (whole, bytes, is_whole, warns)) in
-        [(0, 20_000, false, false), (1, 20_000, true, false), (1, 100_000, false, true)]
-            .into_iter()
-            .enumerate()
-    {
-        let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
-        udp.set_read_timeout(Some(STEP_TIMEOUT)).unwrap();
-        let arguments = [udp.local_addr().unwrap().port().to_string(), bytes.to_string()];
-        machine.controller.whole = whole;
-        let order = order(&format!("job{index}"), 1, LARGE_SENDER, &[&arguments[0], &arguments[1]]);
-        machine.run(&order, LARGE_SENDER).await;
-        machine.lines("sent ", index + 1).await;
-        let length = udp.recv(&mut vec![0; 1 << 16]).unwrap();
-        assert!(if is_whole { length > bytes } else { length <= 1500 }, "case {index}: {length} bytes");
-        let lines = machine.controller.lines();
-        assert_eq!(lines.iter().any(|line| line.2.contains("release 0.5.0")), warns, "{lines:?}");
-    }
 }

@@ -289,7 +289,7 @@ async fn release_jobs(store: &Store, hub: &Hub, name: &str) -> ApiResult<()> {
     Ok(store.rename_owner(name, &removed_owner(name)).await?)
 }
 
-/// Does the same for owners of jobs who are no users. Earlier versions left them, and so does a controller that is killed.
+/// Does the same for owners of jobs who are no users. A controller that is killed can leave them.
 pub async fn release_jobs_of_removed_users(store: &Store, hub: &Hub) -> ApiResult<()> {
     let mut owners = store.owners().await?;
     let present = |state: &crate::state::State| {

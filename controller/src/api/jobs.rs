@@ -118,8 +118,8 @@ pub async fn show(
     let view = view_job(&app, &id, |state, job| state.job_view(job)).await?;
     let mut job = view.ok_or_else(|| ApiError::missing("job", &id))?;
     job.history = history(&app, &id).await?;
-    if let Some(missing) = job.missing_results.as_mut().filter(|missing| missing.count > 0) {
-        missing.files = app.store.missing_results(&id).await?;
+    if job.missing_results.count > 0 {
+        job.missing_results.files = app.store.missing_results(&id).await?;
     }
     Ok(Json(job))
 }

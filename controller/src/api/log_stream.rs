@@ -194,6 +194,7 @@ pub async fn lines(
 ) -> ApiResult<Response> {
     super::jobs::visible_spec(&app, &caller, &id).await?;
     let LogQuery { filter, tail, recent, .. } = parse_query(query)?;
+    let filter = LogFilter { marks_samples: true, ..filter };
     let place = last_event_id(&headers)?;
     let slot = app.open_stream(&caller)?;
     let range = LogRange { until: place.map(|(start, _)| start), recent };

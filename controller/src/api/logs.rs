@@ -127,6 +127,7 @@ pub(super) fn to_log_line(line: OwnedLine) -> LogLine {
         number: line.number,
         kind: line.kind.name().to_owned(),
         text: String::from_utf8_lossy(&line.text).into_owned(),
+        is_sample: line.is_sample,
     }
 }
 
@@ -159,7 +160,14 @@ fn missing_lines(logs: &LogsInfo, removed_us: Option<u64>, at_us: u64) -> Option
         parts.push(format!("{} lines were lost on splayds that had no room for them", logs.dropped_lines));
     }
     let text = parts.join("; ").into_bytes();
-    (!text.is_empty()).then_some(OwnedLine { at_us, position: 0, number: 0, kind: LineKind::System, text })
+    (!text.is_empty()).then_some(OwnedLine {
+        at_us,
+        position: 0,
+        number: 0,
+        kind: LineKind::System,
+        text,
+        is_sample: false,
+    })
 }
 
 struct LogStream {

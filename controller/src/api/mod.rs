@@ -366,8 +366,7 @@ async fn health(State(app): State<Arc<ApiState>>) -> ApiResult<Json<Health>> {
         started_at: app.started_us as f64 / 1e6,
         splayds_online: figures.splayds.get(&SplaydState::Online).copied().unwrap_or(0),
         jobs_active: active,
-        max_upload_bytes: Some(app.config.upload_bytes as u64),
-        max_upload_files: Some(submit::MAX_FILES as u32),
-        emulates_access: true,
+        max_upload_bytes: app.config.upload_bytes as u64,
+        max_upload_files: submit::MAX_FILES as u32,
     }))
 }

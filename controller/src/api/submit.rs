@@ -7,17 +7,17 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{FromRequest as _, Multipart, Path, Request, State};
 use axum::http::StatusCode;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{CONTENT_TYPE, USER_AGENT};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest as _, Sha256};
-use splay_model::access::ACCESS_VARIABLE;
 use splay_model::churn::ChurnSchedule;
 use splay_model::groups::Groups;
 use splay_model::quantity::{size_and_limit_text, size_text};
 use splay_model::scenario::TestbedFaults;
-use splay_protocol::api::{ErrorCode, FileInfo, Role, SplaydState, Submit, Submitted};
-use splay_protocol::session::EtcdAccess;
+use splay_protocol::api::{ErrorCode, FileInfo, Role, Submit, Submitted};
+use splay_protocol::release::{RELEASE, check_submitter};
+use splay_protocol::session::{EtcdAccess, encode};
 use splay_protocol::submission::Submission;
 use splay_protocol::submission::{CHURN_FILE, FAULTS_FILE, TOPOLOGY_FILE};
 
@@ -45,8 +45,10 @@ pub async fn submit(
 ) -> ApiResult<(StatusCode, Json<Submitted>)> {
     caller.writer()?;
     let _upload = app.uploads.take(&caller.user.name).await;
+    let agent = request.headers().get(USER_AGENT).and_then(|value| value.to_str().ok());
+    let command_release = agent.and_then(|agent| agent.strip_prefix("splay/")).map(str::to_owned);
     let kind = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("");
-    let (mut submit, mut files) = if kind.starts_with("multipart/form-data") {
+    let (submit, mut files) = if kind.starts_with("multipart/form-data") {
         let form = Multipart::from_request(request, &()).await;
         let form = form.map_err(|error| ApiError::bad(format!("body: {}", error.body_text())))?;
         read_form(form, app.config.upload_bytes).await?
@@ -65,19 +67,11 @@ pub async fn submit(
         }
         (submit, files)
     };
-    if let Some(text) = parsed_topology(&mut submit.submission).map_err(ApiError::bad)? {
-        files.push((TOPOLOGY_FILE.to_owned(), text.into_bytes()));
+    if let Some(release) = command_release {
+        check_submitter(&release, RELEASE).map_err(ApiError::bad)?;
     }
-    // During an upgrade, a job can still use all splayds. They then divide access links like any other shared link.
-    let environment = &mut submit.submission.environment;
-    let has_earlier_splayd = |state: &crate::state::State| {
-        state
-            .splayds()
-            .values()
-            .any(|splayd| splayd.state == SplaydState::Online && splayd.record.info.access < 2)
-    };
-    if environment.has_own_links && app.hub.query(has_earlier_splayd).await? {
-        environment.has_own_links = false;
+    if let Some(text) = parsed_topology(&submit.submission).map_err(ApiError::bad)? {
+        files.push((TOPOLOGY_FILE.to_owned(), text.into_bytes()));
     }
     files.extend(submit.submission.faults.clone().map(|text| (FAULTS_FILE.to_owned(), text.into_bytes())));
     let spec = build_spec(&app, &caller, submit, &files).await?;
@@ -93,7 +87,7 @@ async fn submit_spec(
     mut files: Vec<(String, Vec<u8>)>,
     action: &str,
 ) -> ApiResult<(StatusCode, Json<Submitted>)> {
-    // Splayds read the schedule from a file. A job that is submitted again may be from a release that didn't store one.
+    // Splayds read the schedule from a file. A stored job that is submitted again may lack it.
     if let Some(text) = spec.submission.churn.clone() {
         let file = describe_file(CHURN_FILE, text.as_bytes());
         files.push((file.sha256.clone(), text.into_bytes()));
@@ -144,14 +138,15 @@ pub async fn resubmit(
     let mut spec = super::jobs::visible_spec(&app, &caller, &id).await?;
     spec.id = random_id("j");
     spec.etcd = etcd_access(&spec.id, &spec.submission);
-    spec.key = Some(random_secret());
+    spec.key = random_secret();
     spec.private = spec.private || is_private(&app, &spec.submission)?;
     spec.owner = caller.user.name.clone();
     spec.by_admin = caller.user.role == Role::Admin;
     spec.submitted_us = now_us();
     if spec.submission.seed.is_none() {
-        (spec.seed, spec.seeding) = (random_seed(), spec.submission.seeding.unwrap_or_default());
+        (spec.seed, spec.is_reseeded) = (random_seed(), false);
     }
+    (spec.submission.seeding, spec.followed_churn) = (None, None);
     // A start time in the past would mean "now".
     spec.submission.scheduled_at =
         spec.submission.scheduled_at.filter(|at| *at * 1e6 > spec.submitted_us as f64);
@@ -246,9 +241,6 @@ async fn build_spec(
     check_submission(&submission).map_err(ApiError::bad)?;
     let faults = submission.faults.as_deref().map(TestbedFaults::parse).transpose();
     let faults = faults.map_err(|error| ApiError::bad(format!("submission.faults: {error}")))?;
-    if let Some(faults) = &faults {
-        faults.add_needs(&mut submission.environment);
-    }
     let total: usize = files.iter().map(|(_, data)| data.len()).sum();
     check_size(files.len(), total, app.config.upload_bytes)
         .map_err(|message| ApiError::new(ErrorCode::TooLarge, message))?;
@@ -296,12 +288,13 @@ async fn build_spec(
     let id = random_id("j");
     Ok(JobSpec {
         etcd: etcd_access(&id, &submission),
-        key: Some(random_secret()),
+        key: random_secret(),
         private: is_private(app, &submission)?,
         id,
         owner: caller.user.name.clone(),
         seed: submission.seed.unwrap_or_else(random_seed),
-        seeding: submission.seeding.unwrap_or_default(),
+        is_reseeded: false,
+        followed_churn: None,
         ends_when_broken: !submission.keep_broken,
         last_restart_us: faults.and_then(|faults| faults.last_restart()).map(|at| at.as_micros() as u64),
         by_admin: caller.user.role == Role::Admin,
@@ -318,31 +311,22 @@ fn describe_file(path: &str, data: &[u8]) -> FileInfo {
     FileInfo { path: path.to_owned(), bytes: data.len() as u64, sha256: hex::encode(Sha256::digest(data)) }
 }
 
-/// The topology of a job as the controller understands it, in a form that splayds of all releases read alike.
-fn parsed_topology(submission: &mut Submission) -> Result<Option<String>, String> {
-    let environment = &mut submission.environment;
-    environment.check()?;
-    Groups::of_environment(&environment.variables, submission.instances)
-        .with_access(&environment.variables)?;
-    environment.has_own_links |= environment.variables.contains_key(ACCESS_VARIABLE);
+/// The topology of a job in the form in which splayds get it.
+fn parsed_topology(submission: &Submission) -> Result<Option<String>, String> {
+    let environment = &submission.environment;
+    Groups::of_environment(environment, submission.instances).with_access(environment)?;
     let Some(text) = &submission.topology else { return Ok(None) };
     let topology =
         splay_import::topology::parse(text).map_err(|error| format!("submission.topology: {error}"))?;
-    if let Some(pins) = &environment.pins {
-        pins.check(topology.sites())?;
-    }
-    if topology.sites() < submission.instances as usize {
-        environment.pins.get_or_insert_default();
-    }
-    if topology.needs_modelnet_extensions() {
-        environment.variables.entry(ACCESS_VARIABLE.to_owned()).or_default();
-    }
-    environment.has_own_links |= topology.limits_bandwidth();
+    submission.emulation.pins.check(topology.sites())?;
     Ok(Some(topology.to_text()))
 }
 
 /// The script is part of the job's record, which the controller keeps in memory.
 const MAX_FAULTS_BYTES: usize = 256 << 10;
+
+/// So are the names of sites and the pins.
+const MAX_EMULATION_BYTES: f64 = 131_072.0;
 
 fn check_submission(submission: &Submission) -> Result<(), String> {
     let s = submission;
@@ -385,9 +369,14 @@ fn check_submission(submission: &Submission) -> Result<(), String> {
             faults.len()
         ));
     }
-    let environment: usize =
-        s.environment.to_variables().iter().map(|(name, value)| name.len() + value.len()).sum();
+    let environment: usize = s.environment.iter().map(|(name, value)| name.len() + value.len()).sum();
     within("environment (bytes)", environment as f64, 0.0, 65536.0)?;
+    within("emulation (bytes)", encode(&s.emulation).len() as f64, 0.0, MAX_EMULATION_BYTES)?;
+    s.emulation.check().map_err(|problem| format!("submission.emulation: {problem}"))?;
+    within("check_time", s.check_time.unwrap_or(0.0), 0.0, 1e8)?;
+    if s.seeding.is_some() {
+        return Err("submission.seeding: only stored jobs have this field".to_owned());
+    }
     if s.mandatory.len() > s.instances as usize && s.churn.is_none() {
         return Err(format!(
             "submission.mandatory: {} splayds must take part in {} instances",
@@ -421,8 +410,8 @@ mod tests {
     #[test]
     fn splayds_get_one_way_milliseconds() {
         let topology = Some("from;to;rtt (us)\na;b;9000\nb;a;30000\n".to_owned());
-        let mut submission = Submission { topology, ..Submission::default() };
-        assert_eq!(parsed_topology(&mut submission).unwrap().as_deref(), Some("0,4.5\n15,0\n"));
+        let submission = Submission { topology, ..Submission::default() };
+        assert_eq!(parsed_topology(&submission).unwrap().as_deref(), Some("0,4.5\n15,0\n"));
     }
 
     #[test]
@@ -430,7 +419,7 @@ mod tests {
         let wrong = |change: fn(&mut Submission)| {
             let mut submission = Submission::default();
             change(&mut submission);
-            check_submission(&submission).and_then(|()| parsed_topology(&mut submission)).unwrap_err()
+            check_submission(&submission).and_then(|()| parsed_topology(&submission)).unwrap_err()
         };
         assert_eq!(wrong(|s| s.instances = 0), "submission.instances: must be between 1 and 100000, not 0");
         assert_eq!(wrong(|s| s.factor = f64::NAN), "submission.factor: must be between 1 and 10, not NaN");
@@ -442,6 +431,18 @@ mod tests {
             wrong(|s| s.topology = Some("0,1\n1".into())),
             "submission.topology: line 2: row 2: has 1 values where the first row has 2"
         );
+        assert_eq!(
+            wrong(|s| s.emulation.group_cores = [("a".to_owned(), 0)].into()),
+            "submission.emulation: a node must have between 1 and 1024 cores, not 0"
+        );
+        assert!(wrong(|s| s.emulation.queue = Some(0)).starts_with("submission.emulation: a queue"));
+        assert!(wrong(|s| s.check_time = Some(-1.0)).starts_with("submission.check_time: "));
+        assert!(wrong(|s| s.seeding = Some(1)).starts_with("submission.seeding: "));
+        let unpinned = wrong(|s| {
+            s.topology = Some("0,1\n1,0".into());
+            s.emulation.pins = [("a".to_owned(), Vec::new())].into_iter().collect();
+        });
+        assert_eq!(unpinned, "the pins of the group `a` name no site");
         let past = wrong(|s| s.scheduled_at = Some(1_577_836_800.0));
         assert_eq!(past, "submission.scheduled_at: 2020-01-01T00:00:00Z is in the past");
         assert_eq!(check_submission(&Submission::default()), Ok(()));

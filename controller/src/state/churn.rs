@@ -336,8 +336,13 @@ impl State {
     fn report_unseated(&mut self, now: Micros, id: &str, count: usize) {
         let job = self.jobs.get_mut(id).expect("looked up by the caller");
         if count > std::mem::replace(&mut job.unseated, count) {
+            let why = if job.runs_on_other_release() {
+                "a job that was started before the controller's upgrade gets no new seats"
+            } else {
+                "no splayd has room"
+            };
             let mut text = format!(
-                "{NO_SEAT} {}: the spares are used up (`--factor`), and no splayd has room",
+                "{NO_SEAT} {}: the spares are used up (`--factor`), and {why}",
                 counted(count as u32, "instance")
             );
             if needs_vacant_positions(job) {

@@ -75,6 +75,7 @@ impl State {
 
     /// Checks what a job can do next.
     pub(super) fn review_job(&mut self, now: Micros, id: &str) {
+        self.cancel_other_releases(now, id);
         let Some(job) = self.jobs.get(id) else { return };
         match job.progress.state {
             JobState::Queued => self.review_queued(now, id),
@@ -93,6 +94,9 @@ impl State {
         id: &str,
         seats: u32,
     ) -> Result<Vec<String>, PlacementError> {
+        if self.jobs[id].runs_on_other_release() {
+            return Err(PlacementError::Never("it was started before the controller's upgrade".to_owned()));
+        }
         let none = ReservedSeats::new();
         self.place(now, id, (seats, seats), &none, |request| place_seats(&self.splayds, &request))
     }
@@ -119,7 +123,7 @@ impl State {
         excluded.extend(State::unreliable_splayds(job).cloned());
         for (splayd, host) in job.active_hosts() {
             let has_started = job.progress.start_at_us.is_some() && host.phase >= HostPhase::Listed;
-            if has_started && !self.gives_more_seats(id, splayd) {
+            if has_started && !job.takes_more_seats() {
                 excluded.insert(splayd.clone());
             }
         }
@@ -137,12 +141,6 @@ impl State {
             exclusive: self.exclusive_limits(job),
             gone_before: if known { now - RETURN_TIME } else { 0 },
         })
-    }
-
-    /// True if a job has started, and can still get more seats on a splayd that runs it. Releases up to 0.7.0 give none.
-    pub(super) fn gives_more_seats(&self, id: &str, splayd: &str) -> bool {
-        self.jobs.get(id).is_some_and(|job| job.progress.start_at_us.is_some() && job.churn.is_some())
-            && self.splayds.get(splayd).is_some_and(|known| known.record.info.more_seats == 1)
     }
 
     /// Requests one seat for each time that a splayd is named.
@@ -219,9 +217,9 @@ impl State {
             files,
             arguments: spec.submission.arguments.clone(),
             environment: spec.submission.environment.clone(),
+            emulation: spec.submission.emulation.clone(),
             limits: spec.submission.limits.clone(),
             seed: spec.seed.to_string(),
-            seeding: spec.seeding,
             max_seconds: left.saturating_add(60).min(i64::MAX as u64),
             grace_ms: micros(spec.submission.grace_time) / 1000,
             churn: job.churn.is_some().into(),
@@ -231,16 +229,9 @@ impl State {
                 shuffled: (spec.submission.topology_places == PlaceOrder::Shuffled).into(),
             }),
             etcd: spec.etcd.clone(),
-            key: spec.key.clone().map(JobKey),
+            key: JobKey(spec.key.clone()),
             private: spec.private.into(),
         };
-        if self.splayds.get(splayd).is_some_and(|known| !spec.is_seeded_by(&known.record.info)) {
-            let text = format!(
-                "{} has an earlier release, so its instances draw the random numbers of `--seeding 1`",
-                self.splayd_name(splayd)
-            );
-            self.add_event(now, id, JobEventKind::Note { text });
-        }
         self.send(splayd, ToSplayd::Deploy(order));
     }
 

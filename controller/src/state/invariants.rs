@@ -1,7 +1,7 @@
 //! The invariants that the state machine relies on. With `SPLAY_INVARIANTS=1`, they are checked after each event, or
 //! less often in a large state, so every test that drives a controller exercises them.
 //!
-//! They must hold whatever a splayd reports and whatever an earlier release has stored. That rules out some
+//! They must hold whatever a splayd reports and whatever the database contains. That rules out some
 //! tempting ones: a splayd can return with fewer seats than it has in use, an administrator can lower a quota
 //! below what is stored, the wall clock can step back, and an unreadable record leaves a position without a seat.
 

@@ -13,8 +13,9 @@ use serde::{Deserialize, Serialize};
 use splay_model::Node;
 use splay_model::churn::{ChurnProgress, ChurnSchedule};
 use splay_model::message_kind::CountsByKind;
-use splay_model::seed::{Seed, Seeding};
+use splay_model::seed::Seed;
 use splay_protocol::api::{FileInfo, InstanceState, JobState, LogsInfo};
+use splay_protocol::release::RELEASE;
 use splay_protocol::session::{Ending, EtcdAccess, UsageTotals};
 use splay_protocol::submission::Submission;
 
@@ -37,8 +38,12 @@ pub struct JobSpec {
     pub submission: Submission,
     /// Seed of all random choices.
     pub seed: u64,
-    #[serde(default = "Seeding::unnamed", skip_serializing_if = "Seeding::is_unnamed")]
-    pub seeding: Seeding,
+    /// The job was stored with a seed that stood for other random numbers than it does now.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_reseeded: bool,
+    /// The churn that such a job has followed, as a trace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub followed_churn: Option<String>,
     /// Path of the program among the files.
     pub app: String,
     /// Files for every splayd.
@@ -55,8 +60,7 @@ pub struct JobSpec {
     /// Credentials of its key store, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "Optional::<StoredEtcdAccess>")]
     pub etcd: Option<EtcdAccess>,
-    /// The controller ends the job when only idle servers of broken instances are left. False for jobs of release
-    /// 0.1.0.
+    /// The controller ends the job when only idle servers of broken instances are left.
     #[serde(default)]
     pub ends_when_broken: bool,
     /// The last time since the start at which a fault starts an instance again.
@@ -65,9 +69,8 @@ pub struct JobSpec {
     /// An administrator has submitted it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_admin: bool,
-    /// Secret by which its instances recognise each other. Jobs of older controllers have none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key: Option<String>,
+    /// Secret by which its instances recognise each other.
+    pub key: String,
     /// It is private, by its submission or by the testbed's default.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub private: bool,
@@ -75,12 +78,7 @@ pub struct JobSpec {
 
 impl JobSpec {
     pub fn seed(&self) -> Seed {
-        self.seeding.seed(self.seed)
-    }
-
-    /// Whether a splayd derives the random numbers of instances as the job asks.
-    pub fn is_seeded_by(&self, splayd: &splay_protocol::session::SplaydInfo) -> bool {
-        self.seeding.is_unnamed() || u8::from(self.seeding) <= splayd.seeding
+        Seed::new(self.seed)
     }
 }
 
@@ -176,7 +174,7 @@ pub struct JobProgress {
     /// The splayd's name for each part of the job that has not ended regularly.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub interrupted_splayds: Vec<String>,
-    /// The releases that its splayds had when they started its instances.
+    /// The release that has started it. A stored job can have none, or several.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub releases: BTreeSet<String>,
     /// Time at which its logs and results were removed.
@@ -480,6 +478,16 @@ impl Job {
             Some(replay) => replay.schedule().nodes(),
             None => self.spec.submission.instances,
         }
+    }
+
+    /// True if it has started, and can still get more seats on a splayd that runs it.
+    pub fn takes_more_seats(&self) -> bool {
+        self.progress.start_at_us.is_some() && self.churn.is_some()
+    }
+
+    /// True if it was started before the controller's upgrade.
+    pub fn runs_on_other_release(&self) -> bool {
+        self.progress.start_at_us.is_some() && !self.progress.releases.contains(RELEASE)
     }
 
     /// True if splayds were asked for views that have not come.

@@ -44,7 +44,7 @@ impl State {
                 None => rest.push((seat, splayd)),
             }
         }
-        let groups = Groups::of_environment(&job.spec.submission.environment.variables, needed);
+        let groups = Groups::of_environment(&job.spec.submission.environment, needed);
         let machine_of = |(_, splayd): &(u32, String)| {
             let host = self.splayds.get(splayd).and_then(|known| known.record.info.labels.get(HOST_LABEL));
             host.unwrap_or(splayd).clone()

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use splay_model::access::ACCESS_VARIABLE;
 use splay_model::quantity::size_and_limit_text;
 use splay_protocol::api::SplaydState;
 
@@ -20,7 +19,7 @@ pub(super) const MIXED_ADDRESSES: &str =
 pub(super) enum Mismatch {
     /// It cannot match later either.
     Lasting(String),
-    /// It is offline, drained or busy, and may match when that is over.
+    /// It is offline, drained, busy or waiting for its upgrade, and may match when that is over.
     Passing(String),
 }
 
@@ -32,7 +31,7 @@ impl Mismatch {
 }
 
 /// Splayds by how they match a job.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Default)]
 pub(super) struct Survey<'a> {
     pub known: Vec<&'a Splayd>,
     pub fitting: Vec<&'a Splayd>,
@@ -130,6 +129,9 @@ pub(super) fn mismatch(splayd: &Splayd, request: &PlacementRequest<'_>) -> Optio
             Mismatch::Passing("are offline".to_owned())
         });
     }
+    if !splayd.has_own_release() {
+        return Some(Mismatch::Passing("have yet to be upgraded to the controller's release".to_owned()));
+    }
     if splayd.record.drained {
         return Some(Mismatch::Passing("take no new instances".to_owned()));
     }
@@ -159,35 +161,6 @@ fn lasting_mismatch(splayd: &Splayd, request: &PlacementRequest<'_>) -> Option<S
         return Some(format!("allow {} up to {allowed}, not {asked}", exceeds.limit));
     }
     let info = &splayd.record.info;
-    // All splayds of a job must compute the same sites.
-    if request.spec.submission.topology_places == splay_protocol::submission::PlaceOrder::Shuffled
-        && !request.spec.is_seeded_by(info)
-    {
-        return Some("are too old for shuffled sites without `--seeding 1`".to_owned());
-    }
-    let environment = &submission.environment;
-    // Both came with the same release.
-    if environment.pins.is_some() && info.seeding == 0 {
-        return Some("are too old for shared or pinned sites".to_owned());
-    }
-    if environment.variables.contains_key(ACCESS_VARIABLE) && info.access == 0 {
-        return Some("are too old for access links, NAT or this topology".to_owned());
-    }
-    if info.access < 2 && (environment.has_own_links || !environment.queues.is_default()) {
-        return Some("are too old for this job's limited links or queues".to_owned());
-    }
-    if submission.faults.is_some() && info.faults == 0 {
-        return Some("are too old for faults".to_owned());
-    }
-    if environment.cores.are_set() && info.cores == 0 {
-        return Some("are too old for several cores".to_owned());
-    }
-    if environment.has_link_faults && info.faults < 2 {
-        return Some("are too old for bursty loss and for `uplink` and `downlink` rules".to_owned());
-    }
-    if request.spec.private && info.proofs == 0 {
-        return Some("are too old for a private job".to_owned());
-    }
     let names: BTreeSet<&str> = request.spec.native.iter().map(|build| build.name.as_str()).collect();
     for name in names {
         let own = |build: &&NativeBuild| {

@@ -158,17 +158,12 @@ impl State {
         };
         let nodes = encode(&job.nodes(address));
         let long = Some(&nodes).filter(|nodes| nodes.len() > MAX_UNCOMPRESSED_LIST_BYTES);
-        let with_nodes =
-            job.hosts.iter().filter(|(_, host)| host.seats.values().any(|seat| seat.position > 0));
-        let mut infos = with_nodes.filter_map(|(splayd, _)| Some(&self.splayds.get(splayd)?.record.info));
         let head = Arc::new(SharedNodeList {
             job: id.to_owned(),
             packed: long.and_then(|nodes| zstd::bulk::compress(nodes, 3).ok()),
             nodes,
             list_type: job.spec.submission.list_type,
             list_size: job.spec.submission.list_size,
-            unproven: infos.clone().any(|info| info.proofs == 0),
-            whole: infos.any(|info| info.predates_transfers()),
         });
         let online =
             |splayd: &str| self.splayds.get(splayd).is_some_and(|splayd| splayd.state == SplaydState::Online);

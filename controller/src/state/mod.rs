@@ -35,6 +35,7 @@ mod spread;
 mod storage;
 #[cfg(test)]
 pub(crate) mod tests;
+mod upgrade;
 mod verdict;
 mod view;
 mod views;
@@ -313,10 +314,6 @@ pub struct SharedNodeList {
     pub list_type: ListType,
     /// Nodes in the list of an instance; 0: all.
     pub list_size: u32,
-    /// Some nodes run on splayds that send no proofs.
-    pub unproven: bool,
-    /// Some nodes run on splayds that can only receive a layer's message as one datagram.
-    pub whole: bool,
 }
 
 /// Changes to store.

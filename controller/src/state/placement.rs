@@ -6,9 +6,6 @@
 //!
 //! A job uses the splayds on loopback only if they suffice and the others do not, or if one of them is
 //! mandatory.
-//!
-//! Releases differ in what they emulate and report, so a job stays on splayds of one release if they have enough free seats. The
-//! latest release comes first, which keeps the jobs of a sweep comparable during an upgrade.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
@@ -109,33 +106,6 @@ pub fn place_seats(
     request: &PlacementRequest<'_>,
 ) -> Result<Vec<String>, PlacementError> {
     let survey = Survey::of(splayds, request);
-    for release in releases_to_try(&survey, request) {
-        let mut of_release = survey.clone();
-        of_release.fitting.retain(|splayd| splayd.record.info.version == release);
-        if let Ok(seats) = place_among(of_release, request) {
-            return Ok(seats);
-        }
-    }
-    place_among(survey, request)
-}
-
-/// The releases that could host the whole job, the latest first. There are none if the job has no choice.
-fn releases_to_try<'a>(survey: &Survey<'a>, request: &PlacementRequest<'_>) -> Vec<&'a str> {
-    let release_of = |splayd: &&'a Splayd| splayd.record.info.version.as_str();
-    let mut releases = Vec::from_iter(survey.fitting.iter().map(release_of).collect::<BTreeSet<_>>());
-    if releases.len() < 2 || request.same.is_some() {
-        return Vec::new();
-    }
-    for splayd in survey.known.iter().filter(|splayd| request.held.contains_key(&splayd.record.id)) {
-        releases.retain(|release| *release == release_of(splayd));
-    }
-    releases.sort_by_cached_key(|release| {
-        Reverse(release.split('.').map_while(|number| number.parse().ok()).collect::<Vec<u32>>())
-    });
-    releases
-}
-
-fn place_among(survey: Survey<'_>, request: &PlacementRequest<'_>) -> Result<Vec<String>, PlacementError> {
     if let Some(error) = missing_mandatory(&survey, request) {
         return Err(error);
     }
@@ -336,24 +306,6 @@ mod tests {
         assert_eq!(used(with(&["s000"])).unwrap(), ["s000", "s001"]);
         assert!(
             used(with(&["s000", "s002"])).unwrap_err().why().contains("it has an address that would mix")
-        );
-    }
-
-    #[test]
-    fn a_job_only_mixes_releases_if_no_single_one_has_room() {
-        let mut all = splayds(4, 10);
-        for (splayd, version) in all.values_mut().zip(["0.9.0", "0.10.0", "0.9.0", "0.7.0"]) {
-            splayd.record.info.version = version.to_owned();
-        }
-        let used = |submission| Vec::from_iter(BTreeSet::from_iter(placed(&all, submission, 1).unwrap()));
-        assert_eq!(used(ask(10)), ["s001"]);
-        assert_eq!(used(Submission { factor: 2.0, ..ask(10) }), ["s001"], "spare seats are no reason to mix");
-        assert_eq!(used(ask(11)), ["s000", "s002"]);
-        assert_eq!(used(ask(21)).len(), 4);
-        assert_eq!(used(Submission { mandatory: vec!["s003".into()], ..ask(4) }), ["s003"]);
-        assert_eq!(
-            used(Submission { mandatory: vec!["s003".into(), "s001".into()], ..ask(2) }),
-            ["s001", "s003"]
         );
     }
 

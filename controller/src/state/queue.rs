@@ -7,7 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use splay_model::environment::Environment;
 use splay_protocol::api::{JobState, QueuePlace, SeatHolder, SplaydState};
 use splay_protocol::submission::Submission;
 
@@ -38,7 +37,7 @@ pub(super) fn kind_of(job: &Job) -> u64 {
         scheduled_at: None,
         queue_timeout: 0.0,
         arguments: Vec::new(),
-        environment: Environment { variables: BTreeMap::new(), ..job.spec.submission.environment.clone() },
+        environment: BTreeMap::new(),
         churn: None,
         topology: None,
         seed: None,

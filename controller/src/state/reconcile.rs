@@ -74,6 +74,7 @@ impl State {
         let mut gone = BTreeMap::new();
         for id in &ours {
             let there = hosted.get(id);
+            self.cancel_seats_of_other_release(now, id, splayd);
             self.take_back(now, id, splayd, there);
             let Some(job) = self.jobs.get_mut(id) else { continue };
             let state = job.progress.state;
@@ -198,7 +199,7 @@ impl State {
         }
         let due = splayd.record.since_us + grace;
         if now < due {
-            // This may have been its only timer, if an earlier controller with a faster clock stored the time.
+            // This may have been its only timer, if a previous leader with a faster clock stored the time.
             return self.set_timer(due, Timer::Splayd(id.to_owned()));
         }
         let since = splayd.record.since_us.max(self.began);

@@ -96,11 +96,11 @@ impl State {
     fn apply_report(&mut self, now: Micros, splayd: &str, report: Report) {
         let at = report.at_us;
         let id = report.event.job().to_owned();
-        let gives_more_seats = self.gives_more_seats(&id, splayd);
+        let takes_more_seats = self.jobs.get(&id).is_some_and(Job::takes_more_seats);
         // A splayd can only report about its own part of a job.
         let Some(host) = self.jobs.get_mut(&id).and_then(|job| job.hosts.get_mut(splayd)) else { return };
         let holds = host.phase.holds();
-        let can_only_refuse_more_seats = gives_more_seats && host.phase >= HostPhase::Listed;
+        let can_only_refuse_more_seats = takes_more_seats && host.phase >= HostPhase::Listed;
         match report.event {
             SplaydEvent::Logs(batch) => {
                 self.received_lines += u64::from(batch.lines);
@@ -227,7 +227,6 @@ impl State {
             // The initial starts are events of the schedule too. A later start without a step is that of a fault.
             job.progress.churn_done += u64::from(job.churn.is_some());
         }
-        job.progress.releases.extend(self.splayds.get(splayd).map(|known| known.record.info.version.clone()));
         self.membership_changed(now, id, false);
         self.changed.progress.insert(id.to_owned());
         self.changed.hosts.insert((id.to_owned(), splayd.to_owned()));

@@ -2,6 +2,7 @@
 
 use splay_protocol::api::TIME_LIMIT;
 use splay_protocol::api::{InstanceState, JobState, SplaydState, thread_deaths};
+use splay_protocol::release::RELEASE;
 use splay_protocol::session::{Ending, StartOrder, StopOrder, ToSplayd};
 
 use super::wording::counted;
@@ -27,6 +28,12 @@ impl State {
     pub(super) fn set_start(&mut self, now: Micros, id: &str, at: Micros) {
         let Some(job) = self.jobs.get_mut(id) else { return };
         job.progress.start_at_us = Some(at);
+        job.progress.releases.insert(RELEASE.to_owned());
+        if job.spec.is_reseeded {
+            let text = "the job was stored with `--seeding 1`, which no longer exists, so its seed now gives different \
+                        random numbers";
+            self.add_event(now, id, JobEventKind::Note { text: text.to_owned() });
+        }
         let why = format!(
             "all instances are loaded; the job starts in {:.1} s",
             at.saturating_sub(now) as f64 / 1e6

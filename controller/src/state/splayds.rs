@@ -5,14 +5,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use splay_model::node::is_loopback;
 use splay_protocol::api::SplaydState;
+use splay_protocol::release::RELEASE;
 use splay_protocol::session::{SplaydInfo, Status};
 use splay_protocol::submission::{Filters, Near};
 
 use super::Micros;
 use crate::stored::StoredSplaydInfo;
-
-/// With less free space, splayds of earlier versions lose reports.
-const LEAST_FREE_DISK_BYTES: u64 = 1 << 20;
 
 /// Record of a splayd in the store.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -111,13 +109,14 @@ impl Splayd {
         self.record.revoked && self.record.forgotten
     }
 
+    /// True if it has the controller's release. Otherwise it gets no new seats.
+    pub fn has_own_release(&self) -> bool {
+        self.record.info.version == RELEASE
+    }
+
     /// True if its machine has no room for another job.
     pub fn has_full_disk(&self) -> bool {
-        // Earlier versions report only the free space, and 0 if they do not know it.
-        let full = |status: &Status| {
-            status.disk_full == 1 || (1..LEAST_FREE_DISK_BYTES).contains(&status.free_disk_bytes)
-        };
-        self.status.as_ref().is_some_and(|(_, status)| full(status))
+        self.status.as_ref().is_some_and(|(_, status)| status.disk_full == 1)
     }
 
     /// Number of free seats.

@@ -183,7 +183,7 @@ impl Storage {
     /// Forgets one result file of a job.
     pub(super) fn remove_result(&mut self, job: &str, bytes: u64) {
         let Some(stored) = self.jobs.get_mut(job) else { return };
-        // Records of earlier releases lack these numbers, so the job may not have been charged for the file.
+        // A stored record can lack these numbers, so the job may not have been charged for the file.
         let (bytes, files) = (bytes.min(stored.result_bytes), stored.result_files.min(1));
         stored.result_bytes -= bytes;
         stored.result_files -= files;

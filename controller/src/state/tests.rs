@@ -8,12 +8,13 @@ mod loss;
 mod outage;
 mod queue;
 mod reports;
+mod upgrade;
 
 use std::collections::BTreeMap;
 
 use splay_model::Limits;
-use splay_model::seed::Seeding;
 use splay_protocol::api::{InstanceState, JobState};
+use splay_protocol::release::RELEASE;
 use splay_protocol::session::{
     Action as StepAction, AgendaStep, DeployRefused, Deployed, Ending, Event, HostedJob, InstanceEnded,
     InstanceStarted, JobReady, JobRef, Phase, Report, SeatPorts, SplaydInfo, ToSplayd, UsageTotals,
@@ -30,7 +31,7 @@ pub(super) fn record(id: &str, seats: u32) -> SplaydRecord {
         info: SplaydInfo {
             name: format!("name-{id}"),
             max_instances: seats,
-            seeding: 2,
+            version: RELEASE.to_owned(),
             maxima: Limits::default(),
             ports: (22000, 32000),
             ..SplaydInfo::default()
@@ -58,14 +59,15 @@ pub(crate) fn spec(id: &str, submission: Submission) -> JobSpec {
         submission,
         // With these numbers, a reserve seat answers before the last chosen one.
         seed: 7,
-        seeding: Seeding::V1,
+        is_reseeded: false,
+        followed_churn: None,
         app,
         files: vec![],
         native: vec![],
         submitted_us: 0,
         earlier: vec![],
         etcd: None,
-        key: None,
+        key: String::new(),
         private: false,
     }
 }
@@ -258,13 +260,7 @@ impl Simulation {
     }
 
     fn interrupted_splayds(&self, id: &str) -> Vec<String> {
-        self.state
-            .job_view(&self.state.jobs()[id])
-            .missing_results
-            .unwrap()
-            .interrupted_splayds
-            .into_iter()
-            .collect()
+        self.state.job_view(&self.state.jobs()[id]).missing_results.interrupted_splayds.into_iter().collect()
     }
 
     fn used(&self) -> u32 {

@@ -3,7 +3,6 @@
 use splay_protocol::api;
 use splay_protocol::api::{ChurnReport, InstanceState, MachineStatus};
 use splay_protocol::session::Ending;
-use splay_protocol::submission::Submission;
 
 use super::*;
 
@@ -128,8 +127,7 @@ impl State {
         });
         api::Job {
             summary: self.job_summary(job),
-            // Older commands refuse a submission with this field. The summary has it.
-            submission: Submission { private: None, ..job.spec.submission.clone() },
+            submission: job.spec.submission.clone(),
             seed: job.spec.seed.to_string(),
             app: job.spec.app.clone(),
             files: job.spec.files.clone(),
@@ -141,11 +139,11 @@ impl State {
             history: Vec::new(),
             checks: job.progress.judgement.iter().flat_map(|judged| judged.checks.clone()).collect(),
             logs: job.progress.logs.clone(),
-            missing_results: Some(api::MissingResults {
+            missing_results: api::MissingResults {
                 count: if job.progress.removed_us.is_some() { 0 } else { job.progress.left_out_results },
                 files: Vec::new(),
                 interrupted_splayds: job.progress.interrupted_splayds.iter().cloned().collect(),
-            }),
+            },
             removed_at: job.progress.removed_us.map(seconds),
             queue: self.queue_place(job),
         }

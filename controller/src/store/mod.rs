@@ -10,11 +10,13 @@
 //! * Schema 8 (release 0.2.0): the submission time of ended jobs, by which lists are sorted.
 //! * Schema 9 (release 0.2.0): the leader's term, and sizes of results.
 //! * Schema 10 (release 0.3.0): the owners of submitted files, and the names of missing results.
+//! * Schema 11 (release 0.9.0): the settings of jobs are fields instead of variables, and every job has a key.
 
 mod accounts;
 mod counters;
 mod finished;
 mod job_pages;
+mod job_settings;
 mod keys;
 mod leader;
 mod logs;
@@ -97,7 +99,7 @@ impl StoreError {
 type Result<T> = std::result::Result<T, StoreError>;
 
 /// Each migration is applied once, in order.
-const MIGRATIONS: [&str; 10] = [
+const MIGRATIONS: [&str; 11] = [
     include_str!("../../migrations/0001_begin.sql"),
     include_str!("../../migrations/0002_finished.sql"),
     include_str!("../../migrations/0003_availability.sql"),
@@ -108,6 +110,7 @@ const MIGRATIONS: [&str; 10] = [
     include_str!("../../migrations/0008_submitted.sql"),
     include_str!("../../migrations/0009_leadership.sql"),
     include_str!("../../migrations/0010_submissions.sql"),
+    include_str!("../../migrations/0011_settings.sql"),
 ];
 
 const WAIT_FOR_LOCKS: &str = "PRAGMA busy_timeout = 10000";
@@ -235,6 +238,9 @@ impl Store {
                 .bind(number)
                 .execute(&mut *transaction)
                 .await?;
+        }
+        if version < job_settings::SCHEMA {
+            job_settings::convert_jobs(&mut transaction).await?;
         }
         if version < MIGRATIONS.len() as i64 {
             job_pages::fill_submission_times(&mut transaction).await?;
@@ -429,8 +435,8 @@ impl Store {
             let spec = parse_record::<JobSpec>("jobs", row.try_get(0)?);
             let progress = parse_record::<JobProgress>("job_states", row.try_get(1)?);
             let (Some(spec), Some(progress)) = (set_aside(spec), set_aside(progress)) else { continue };
-            let churn =
-                spec.submission.churn.as_ref().map(|churn| expand_schedule(churn, spec.seed())).transpose();
+            let churn = spec.followed_churn.as_ref().or(spec.submission.churn.as_ref());
+            let churn = churn.map(|churn| expand_schedule(churn, spec.seed())).transpose();
             let Some(churn) = set_aside(churn.map_err(|error| StoreError::Record("jobs", error))) else {
                 continue;
             };

@@ -21,7 +21,7 @@ pub(super) fn is_remote(url: &str) -> bool {
 pub(super) async fn configure(connection: &mut SqliteConnection, is_remote: bool) -> Result<(), Error> {
     if is_remote {
         match connection.execute("PRAGMA journal_mode = TRUNCATE").await {
-            // SQLITE_BUSY: a controller of an earlier release is still using the log, and backing it up has to work.
+            // SQLITE_BUSY: another controller is still using the log, and backing it up has to work.
             Err(Error::Database(error)) if error.code().as_deref() == Some("5") => {}
             result => result.map(drop)?,
         }

@@ -38,18 +38,6 @@ pub struct StoredSplaydInfo {
     native: Vec<String>,
     degraded: Vec<String>,
     #[serde(skip_serializing_if = "is_zero")]
-    proofs: u8,
-    #[serde(skip_serializing_if = "is_zero")]
-    seeding: u8,
-    #[serde(skip_serializing_if = "is_zero")]
-    access: u8,
-    #[serde(skip_serializing_if = "is_zero")]
-    faults: u8,
-    #[serde(skip_serializing_if = "is_zero")]
-    cores: u8,
-    #[serde(skip_serializing_if = "is_zero")]
-    more_seats: u8,
-    #[serde(skip_serializing_if = "is_zero")]
     ephemeral: u8,
 }
 

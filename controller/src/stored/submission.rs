@@ -1,11 +1,12 @@
 //! Options of jobs.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use splay_model::environment::Environment;
-use splay_model::seed::Seeding;
+use splay_model::topology::{Pins, SiteNames};
 use splay_model::{Limits, ListType};
 use splay_protocol::submission::Submission;
-use splay_protocol::submission::{Filters, Near, PlaceOrder};
+use splay_protocol::submission::{Emulation, Filters, Near, PlaceOrder, Queueing};
 
 use super::Optional;
 
@@ -33,7 +34,11 @@ pub struct StoredSubmission {
     max_time: f64,
     grace_time: f64,
     arguments: Vec<String>,
-    environment: Environment,
+    environment: BTreeMap<String, String>,
+    #[serde(with = "StoredEmulation", skip_serializing_if = "Emulation::is_default")]
+    emulation: Emulation,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    check_time: Option<f64>,
     churn: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     faults: Option<String>,
@@ -42,7 +47,7 @@ pub struct StoredSubmission {
     topology_places: PlaceOrder,
     seed: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    seeding: Option<Seeding>,
+    seeding: Option<u8>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     etcd: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -51,6 +56,17 @@ pub struct StoredSubmission {
     exclusive: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     private: Option<bool>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Emulation", default = "Emulation::default")]
+struct StoredEmulation {
+    cores: Option<u32>,
+    group_cores: BTreeMap<String, u32>,
+    queue: Option<u32>,
+    queueing: Queueing,
+    pins: Pins,
+    site_names: Option<SiteNames>,
 }
 
 #[derive(Serialize, Deserialize)]

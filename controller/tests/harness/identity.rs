@@ -7,6 +7,7 @@ use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_bytes::ByteBuf;
 use splay_model::Limits;
 use splay_protocol::join::JoinToken;
+use splay_protocol::release::RELEASE;
 use splay_protocol::session::*;
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
@@ -36,12 +37,11 @@ impl Identity {
             token,
             info: SplaydInfo {
                 name: name.to_owned(),
-                version: "0.1.0".into(),
+                version: RELEASE.into(),
                 os: "linux".into(),
                 architecture: "x86_64".into(),
                 max_instances: seats,
                 ports: (22000, 32000),
-                seeding: 2,
                 maxima: Limits::default(),
                 ..SplaydInfo::default()
             },

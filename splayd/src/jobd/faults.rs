@@ -33,7 +33,7 @@ impl JobFaults {
             return Ok(None);
         }
         let population = nodes.nodes.len() as u32;
-        let groups = Groups::of_environment(&setup.environment.variables, population);
+        let groups = Groups::of_environment(&setup.environment, population);
         let plan = TestbedFaults::parse(&setup.read_file(FAULTS_FILE)?)
             .and_then(|faults| faults.plan(population, &groups, churn.cloned(), seed))
             .map_err(|error| format!("faults {error}"))?;

@@ -290,7 +290,7 @@ impl ReportWriter {
     pub fn handle_report(&mut self, report: Report) {
         match report {
             Report::Started { instance, at } => self.instance_started(instance, micros(at)),
-            Report::Output { instance, at, stream, level, mut line } => {
+            Report::Output { instance, at, stream, level, line } => {
                 let kind = match (stream, level) {
                     (OutputStream::Err, _) => LineKind::Err,
                     (OutputStream::Out, 1) => LineKind::Debug,
@@ -299,15 +299,7 @@ impl ReportWriter {
                     (OutputStream::Out, 4) => LineKind::Error,
                     (OutputStream::Out, _) => LineKind::Out,
                 };
-                let result = if SampleLine::resembles(&line) {
-                    // Readers of earlier releases would take it for a sample, so the log has a space before it.
-                    let text = shortened(&String::from_utf8_lossy(&line));
-                    let mut output = Some(ReportKind::Output { kind: kind.name().to_owned(), text });
-                    line.insert(0, b' ');
-                    self.output.add_text(micros(at), instance, (kind, &line), &mut output)
-                } else {
-                    self.output.add_line(micros(at), instance, kind, &line)
-                };
+                let result = self.output.add_line(micros(at), instance, kind, &line);
                 self.after_line(micros(at), instance, result);
             }
             Report::ThreadDied { instance, at, error, message, cut, lives_on } => {

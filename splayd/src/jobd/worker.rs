@@ -185,11 +185,9 @@ impl JobWorker {
             ..SandboxConfig::new(if may_restart { self.kept_folder(position) } else { of_start })
         };
         let starts = self.starts.entry(position).or_default();
-        // The first seeding repeats the numbers of a position at each start on a testbed.
-        let earlier_starts = if setup.seeding.is_unnamed() { 0 } else { *starts };
+        let seed = self.context.seed.of_instance(position, *starts);
         *starts += 1;
-        let seed = self.context.seed.of_instance(position, earlier_starts);
-        let moved_to = self.moved_to.get(&position).filter(|_| !setup.seeding.is_unnamed());
+        let moved_to = self.moved_to.get(&position);
         let seed = moved_to.map_or(seed, |seat| SplitMix64::keyed(seed, u64::from(*seat)).next_u64());
         let config = InstanceConfig {
             program: self.context.program.clone(),

@@ -11,10 +11,10 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use serde_bytes::ByteBuf;
 use sha2::{Digest as _, Sha256};
-use splay_model::seed::Seeding;
 use splay_model::{Limits, ListType, Node};
 use splay_protocol::join::JoinToken;
 use splay_protocol::log_lines::{self, LineKind};
+use splay_protocol::release::RELEASE;
 use splay_protocol::session::*;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -41,10 +41,6 @@ pub struct FakeController {
     pub ahead_us: i64,
     /// Address of the nodes in its lists.
     pub address: &'static str,
-    /// See [`JobNodes::unproven`].
-    pub unproven: u8,
-    /// See [`JobNodes::whole`].
-    pub whole: u8,
     /// True if it acknowledges reports.
     pub acknowledges: bool,
     /// Files of jobs besides their programs, each as one part.
@@ -83,8 +79,6 @@ impl FakeController {
             reports: Vec::new(),
             ahead_us: 0,
             address: "127.0.0.1",
-            unproven: 0,
-            whole: 0,
             acknowledges: true,
             more_files: Vec::new(),
         }
@@ -109,8 +103,11 @@ impl FakeController {
         let stream = self.acceptor.accept(stream).await.expect("TLS");
         let mut socket = tokio_tungstenite::accept_async(stream).await.expect("a WebSocket");
         let nonce = vec![7; 32];
-        let challenge =
-            ToSplayd::Challenge(Challenge { version: VERSION, nonce: ByteBuf::from(nonce.clone()) });
+        let challenge = ToSplayd::Challenge(Challenge {
+            version: VERSION,
+            nonce: ByteBuf::from(nonce.clone()),
+            release: Some(RELEASE.into()),
+        });
         socket.send(Message::Binary(encode(&challenge).into())).await.unwrap();
         let mut session = Session { socket, hello: None, token: None, closed_properly: false };
         let (hello, token) = match session.receive().await.expect("a first message") {
@@ -125,13 +122,25 @@ impl FakeController {
         session
     }
 
+    /// Accepts a connection as a controller of another release. Returns whether the splayd introduces itself.
+    pub async fn is_greeted_as(&self, release: Option<&str>) -> bool {
+        let (stream, _) = timeout(STEP_TIMEOUT, self.listener.accept()).await.expect("a connection").unwrap();
+        let stream = self.acceptor.accept(stream).await.expect("TLS");
+        let mut socket = tokio_tungstenite::accept_async(stream).await.expect("a WebSocket");
+        let (nonce, release) = (ByteBuf::from(vec![1; 32]), release.map(str::to_owned));
+        let challenge = ToSplayd::Challenge(Challenge { version: VERSION, nonce, release });
+        socket.send(Message::Binary(encode(&challenge).into())).await.unwrap();
+        matches!(socket.next().await, Some(Ok(Message::Binary(_))))
+    }
+
     /// Accepts a connection and refuses the splayd. A splayd that does not trust this controller
     /// may disconnect first.
     pub async fn refuse(&self, code: RefusedCode, reason: &str) {
         let (stream, _) = self.listener.accept().await.unwrap();
         let Ok(stream) = self.acceptor.accept(stream).await else { return };
         let Ok(mut socket) = tokio_tungstenite::accept_async(stream).await else { return };
-        let challenge = Challenge { version: VERSION, nonce: ByteBuf::from(vec![1; 32]) };
+        let challenge =
+            Challenge { version: VERSION, nonce: ByteBuf::from(vec![1; 32]), release: Some(RELEASE.into()) };
         let refused = Refused { code, reason: reason.into() };
         for message in [ToSplayd::Challenge(challenge), ToSplayd::Refused(refused)] {
             let _ = socket.send(Message::Binary(encode(&message).into())).await;
@@ -153,7 +162,7 @@ impl FakeController {
             settings: Settings::default(),
             counters: 1,
             views: 1,
-            usage: 0,
+            usage: 1,
         };
         session.send(ToSplayd::Welcome(welcome)).await;
         session
@@ -281,8 +290,6 @@ impl FakeController {
             positions: seats.iter().zip(1..).map(|(seat, position)| (seat.seat, position)).collect(),
             list_type: ListType::Head,
             list_size: 0,
-            unproven: self.unproven,
-            whole: self.whole,
         };
         session.send(ToSplayd::Nodes(nodes)).await;
         session.send(ToSplayd::Load(JobRef { job: job.job.clone() })).await;
@@ -349,16 +356,16 @@ pub fn job(id: &str, seats: u32, source: &str) -> JobOrder {
         files: vec![app],
         arguments: vec![],
         environment: Default::default(),
+        emulation: Default::default(),
         limits: Limits::default(),
         seed: "1".into(),
-        seeding: Seeding::V2,
         max_seconds: 600,
         grace_ms: 5000,
         churn: 0,
         faults: 0,
         topology: None,
         etcd: None,
-        key: Some(JobKey(format!("key of {id}"))),
+        key: JobKey(format!("key of {id}")),
         private: 0,
     }
 }

@@ -197,7 +197,7 @@ fn late_logs_leave_the_account_with_the_rest_of_their_job() {
 fn replacing_a_result_that_was_never_counted_frees_no_room_of_other_jobs() {
     let mut sim = busy_testbed();
     sim.report("s1", sim.now, result("runs", sim.positions("s1")[0], 500));
-    // Records of earlier releases don't have the sizes of their results.
+    // A stored record can lack the sizes of its results.
     sim.apply(Input::ResultReplaced("over".into(), ReplacedResult::Stored { bytes: 300 }));
     assert_eq!((sim.state.storage.total.results, sim.state.storage.total.files), (500, 1));
 }

@@ -293,9 +293,8 @@ fn under_churn_a_splayd_that_ends_gives_its_instances_to_others_and_may_be_asked
 }
 
 /// A job with four instances on two splayds that have four seats each, and no spares. `s2` gives no answers.
-fn job_that_loses_s1(more_seats: u8) -> Simulation {
+fn job_that_loses_s1() -> Simulation {
     let mut sim = Simulation::new(2, 4);
-    sim.state.splayds.get_mut("s2").unwrap().record.info.more_seats = more_seats;
     sim.submit("j", Submission { churn: Some("0 500\n".repeat(4)), factor: 1.0, ..ask(4) });
     sim.sleep(2.0);
     sim.silent.push("s2".into());
@@ -310,19 +309,18 @@ fn seated(sim: &Simulation) -> (usize, u32) {
 
 #[test]
 fn a_running_job_takes_free_seats_on_its_own_splayd_even_if_the_request_was_lost() {
-    let mut sim = job_that_loses_s1(1);
+    let mut sim = job_that_loses_s1();
     sim.apply(Input::Disconnected("s2".into()));
     sim.silent.clear();
     sim.connect("s2", vec![HostedJob { job: "j".into(), phase: Phase::Running, last_step: 0 }]);
     sim.sleep(1.0);
     assert_eq!(seated(&sim), (4, 4));
     assert!(!sim.notes().iter().any(|text| text.contains("no seat")), "{:?}", sim.notes());
-    assert_eq!(seated(&job_that_loses_s1(0)), (2, 2), "a splayd of an earlier release isn't asked");
 }
 
 #[test]
 fn a_splayd_that_refuses_more_seats_keeps_its_instances() {
-    let mut sim = job_that_loses_s1(1);
+    let mut sim = job_that_loses_s1();
     for _ in 0..2 {
         let refusal = DeployRefused { job: "j".into(), reason: "no ports".into() };
         sim.report("s2", sim.now, Event::DeployRefused(refusal));

@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use crate::quantity::{exact_rate_text, rate};
 
-/// The environment variable that holds the access links of a job's groups. A job also has it if its topology has
-/// properties that splayds up to release 0.4.0 would ignore, so that the controller keeps it away from them.
+/// The environment variable that holds the access links of a job's groups.
 pub const ACCESS_VARIABLE: &str = "SPLAY_ACCESS";
 
 /// How long a NAT keeps a UDP mapping after the last outgoing datagram: the minimum that RFC 4787 allows.

@@ -72,7 +72,7 @@ pub enum DepartureKind {
     DroppedMessages,
     /// Samples, reports or files didn't arrive.
     MissingResults,
-    /// A job's splayds had different releases.
+    /// Only in stored results: a job's splayds had different releases.
     MixedReleases,
     /// Something that passes has upset the run: a stall, an outage, a clock that jumped or a lost machine.
     Disturbance,
@@ -80,7 +80,7 @@ pub enum DepartureKind {
     RefusedWrites,
     /// The process that hosted a job's instances on some machine has crashed, as when a C module aborts.
     Crash,
-    /// Also any kind of a later release.
+    /// Also any kind that this release doesn't know.
     #[serde(other)]
     Other,
 }

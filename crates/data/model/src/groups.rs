@@ -192,6 +192,11 @@ impl Groups {
         self.find(position).0.map(|group| group.access).unwrap_or_default()
     }
 
+    /// The groups that set their members' cores.
+    pub fn cores(&self) -> impl Iterator<Item = (String, u32)> {
+        self.0.iter().filter_map(|sized| Some((sized.group.name.clone(), sized.group.cores?)))
+    }
+
     /// Whether any group has an access link of its own.
     pub fn sets_access(&self) -> bool {
         self.0.iter().any(|sized| sized.group.sets_access())

@@ -166,7 +166,7 @@ impl NodeLists {
     pub fn with_name(mut self, name: &str, environment: &Environment) -> NodeLists {
         let data = self.data_mut();
         data.name = name.to_owned();
-        data.environment = environment.to_variables();
+        data.environment = environment.variables.clone();
         data.cores = environment.cores.clone();
         self
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::quantity::{check_delay_unit, duration, duration_text, seconds};
 
 /// Each event of a processor takes time in proportion to its busy cores.
-const MAX_CORES: u32 = 1024;
+pub const MAX_CORES: u32 = 1024;
 
 /// Parses a number of cores.
 pub fn cores(text: &str) -> Result<u32, String> {

@@ -2,11 +2,13 @@
 //!
 //! A splayd writes a violation, a sample or the error of a thread twice: as text for people, and as a report for programs. Each
 //! block of [log lines](crate::log_lines) has a block of reports, which follows it in a skippable frame of zstd. So reports have
-//! the order, the limits and the exactly-once delivery of lines, and a controller that predates them stores them unread. A block
-//! without that frame comes from a splayd that predates them.
+//! the order, the limits and the exactly-once delivery of lines. A stored block can lack that frame, and is then
+//! plain output.
 //!
 //! The block of reports has the records of a block of lines. A record's number is the index of the line at which it stands, and
 //! its text is the JSON of an [`Entry`].
+
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use splay_model::departure::{Cause, Departure, Severity};
@@ -31,8 +33,6 @@ pub struct JobReport {
 pub enum ReportKind {
     /// A line that means nothing but its text. `kind` is the name of a [`LineKind`].
     Output { kind: String, text: String },
-    /// A line from a splayd that sends no reports. It may be the text of any report.
-    UntypedLine { kind: String, text: String },
     /// A thread died of an uncaught error.
     ThreadDied {
         /// The thread's name, the message and the traceback.
@@ -44,13 +44,13 @@ pub enum ReportKind {
         /// It was the thread of `events.run`, and the instance continues without it.
         lives_on: bool,
     },
-    /// A warning or a flaw. Releases up to 0.7.0 only send, read and pass on its text.
+    /// A warning or a flaw. A stored one may only have its text.
     Warning {
         text: String,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         departure: Option<Departure>,
     },
-    /// Those releases skip this report, instead of showing it as a warning.
+    /// A departure that is no reason for a warning.
     Note { departure: Departure },
     /// An instance has drawn random numbers after a call to `math.randomseed`. `bits` are those of its last
     /// argument.
@@ -84,8 +84,7 @@ pub enum ReportKind {
     /// An operation of `check.history` begins or ends.
     Operation {
         history: String,
-        /// At a level below linearizability, this is `MODEL/LEVEL`. An older controller then ignores the operation, instead of
-        /// judging it at the wrong level.
+        /// At a level below linearizability, this is `MODEL/LEVEL`.
         model: String,
         /// An invocation has either the name of its session, or the id of its thread.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -144,7 +143,7 @@ pub enum ReportKind {
     Lost { why: String },
     /// The job is over, and no report follows.
     End,
-    /// A report of a later release.
+    /// A report that this release doesn't know.
     #[serde(other)]
     Unknown,
 }
@@ -159,7 +158,7 @@ impl ReportKind {
         }
     }
 
-    /// The departure that a machine has reported, whatever its release.
+    /// The departure that a machine has reported.
     pub fn departure(&self) -> Option<Departure> {
         match self {
             ReportKind::Warning { departure: Some(departure), .. } | ReportKind::Note { departure } => {
@@ -261,19 +260,15 @@ pub fn frame_content(after_lines: &[u8]) -> Option<&[u8]> {
     rest.get(..u32::from_le_bytes(*length) as usize)
 }
 
-/// Merges a block of lines with its block of reports, which older splayds don't have. Fails with the reason if either is damaged.
-pub fn read_reports(lines: &[u8], entries: Option<&[u8]>) -> Result<Vec<JobReport>, String> {
+/// Merges a block of lines with its block of reports. Fails with the reason if either is damaged.
+pub fn read_reports(lines: &[u8], entries: &[u8]) -> Result<Vec<JobReport>, String> {
     let mut reports = Vec::new();
     let mut lines = read_lines(lines).zip(0..).peekable();
     let output = |line: LogRecord<'_>| {
         let (kind, text) = (line.kind.name().to_owned(), String::from_utf8_lossy(line.text).into_owned());
-        let what = match entries {
-            Some(_) => ReportKind::Output { kind, text },
-            None => ReportKind::UntypedLine { kind, text },
-        };
-        JobReport { at_us: line.at_us, position: line.position, what }
+        JobReport { at_us: line.at_us, position: line.position, what: ReportKind::Output { kind, text } }
     };
-    for record in read_lines(entries.unwrap_or_default()) {
+    for record in read_lines(entries) {
         let LogRecord { at_us, position, number, text, .. } = record.map_err(|error| error.to_string())?;
         while let Some((line, _)) = lines.next_if(|(_, index)| *index < number) {
             reports.push(output(line.map_err(|error| error.to_string())?));
@@ -288,6 +283,19 @@ pub fn read_reports(lines: &[u8], entries: Option<&[u8]>) -> Result<Vec<JobRepor
         reports.push(output(line.map_err(|error| error.to_string())?));
     }
     Ok(reports)
+}
+
+/// The indices of the lines that are the text of a sample, given their block of reports.
+pub fn sample_lines(entries: &[u8]) -> Result<BTreeSet<u32>, String> {
+    let mut indices = BTreeSet::new();
+    for record in read_lines(entries) {
+        let LogRecord { number, text, .. } = record.map_err(|error| error.to_string())?;
+        let entry = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+        if matches!(entry, Entry::Report(ReportKind::Sample { .. })) {
+            indices.insert(number);
+        }
+    }
+    Ok(indices)
 }
 
 #[cfg(test)]
@@ -323,7 +331,7 @@ mod tests {
             LogRecord { at_us: 1, position: 2, number: 3, kind: LineKind::System, text: later },
         );
         assert_eq!(
-            as_json(read_reports(&lines, Some(&entries)).unwrap()),
+            as_json(read_reports(&lines, &entries).unwrap()),
             [
                 r#"{"at_us":1,"position":2,"report":"output","kind":"err","text":"before"}"#,
                 r#"{"at_us":1,"position":2,"report":"violated","name":"a","message":"b"}"#,
@@ -331,11 +339,11 @@ mod tests {
             ]
         );
         entries.pop();
-        assert!(read_reports(&lines, Some(&entries)).is_err());
+        assert!(read_reports(&lines, &entries).is_err());
     }
 
     #[test]
-    fn a_departure_is_a_plain_warning_to_earlier_releases() {
+    fn a_stored_warning_may_only_have_its_text() {
         let departure = Departure::flaw(Cause::Machine, "it stalled").although("it should run");
         let sent = serde_json::to_string(&ReportKind::of_departure(departure.clone())).unwrap();
         let released = r#"{"report":"warning","text":"it should run, but it stalled""#;
@@ -346,12 +354,12 @@ mod tests {
     }
 
     #[test]
-    fn a_block_without_the_frame_is_untyped() {
+    fn a_block_without_the_frame_is_plain_output() {
         let mut data = Vec::new();
         assert_eq!(frame_content(&data), None);
         assert_eq!(
-            as_json(read_reports(&lines(&["a"]), None).unwrap()),
-            [r#"{"at_us":1,"position":2,"report":"untyped_line","kind":"err","text":"a"}"#]
+            as_json(read_reports(&lines(&["a"]), &[]).unwrap()),
+            [r#"{"at_us":1,"position":2,"report":"output","kind":"err","text":"a"}"#]
         );
         append_frame(&mut data, b"xy");
         assert_eq!(data, b"\x53\x2a\x4d\x18\x02\0\0\0xy");

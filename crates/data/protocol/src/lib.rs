@@ -8,6 +8,7 @@ pub mod instant;
 pub mod job_reports;
 pub mod join;
 pub mod log_lines;
+pub mod release;
 pub mod sample_line;
 pub mod session;
 pub mod submission;

@@ -36,7 +36,8 @@ pub use reports::{
 };
 pub use wire::{DecodeError, MAX_DEPTH, MAX_MESSAGE_BYTES, decode, encode, signed_text};
 
-/// Version of the session protocol. A controller refuses a splayd with an unknown version.
+/// Version of the session protocol. A splayd gives up for good if the controller has another one, and its jobs end with it. So
+/// an upgrade relies on [releases](crate::release) instead.
 pub const VERSION: u32 = 1;
 
 /// Path of the controller's WebSocket for sessions.

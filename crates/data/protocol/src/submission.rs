@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use splay_model::environment::Environment;
-use splay_model::seed::Seeding;
+use splay_model::groups::Groups;
+use splay_model::processor::{Cores, MAX_CORES};
+use splay_model::queues::Queues;
+use splay_model::topology::{Pins, SiteNames};
 use splay_model::{Limits, ListType};
 
 /// Options of a job. Headers may use the names of the original SPLAY for the same options (`nb_splayds` for
@@ -52,8 +54,13 @@ pub struct Submission {
     /// `arg[1]`, `arg[2]`, ...
     pub arguments: Vec<String>,
     /// `job.env`.
-    #[schemars(with = "BTreeMap<String, String>")]
-    pub environment: Environment,
+    pub environment: BTreeMap<String, String>,
+    /// The cores, queues and sites of the nodes.
+    #[serde(skip_serializing_if = "Emulation::is_default")]
+    pub emulation: Emulation,
+    /// Time limit for checking each history, in seconds. Defaults to 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub check_time: Option<f64>,
     /// Text of a churn trace or script.
     pub churn: Option<String>,
     /// Text of a fault script. Joins and leaves belong in `churn`.
@@ -66,10 +73,9 @@ pub struct Submission {
     /// Seed for placement, node lists, churn and `math.random`. If absent, the controller picks one and reports
     /// it.
     pub seed: Option<u64>,
-    /// How random numbers are derived from the seed: 2 (the default), or 1 to match releases up to 0.3.0.
+    /// Only appears in stored jobs that were submitted with it. A new job can't set it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<u8>", range(min = 1, max = 2))]
-    pub seeding: Option<Seeding>,
+    pub seeding: Option<u8>,
     /// The job gets a key store that its instances share (`job.etcd`).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub etcd: bool,
@@ -80,9 +86,82 @@ pub struct Submission {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub exclusive: bool,
     /// Allow only the job's own instances to reach it. Defaults to the controller's `private_jobs` setting.
-    /// Responses report the effective value in the job's `private` field instead.
+    /// The job's own `private` field has the effective value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub private: Option<bool>,
+}
+
+impl Submission {
+    pub fn add_groups(&mut self, groups: &Groups) {
+        self.environment.extend(groups.environment());
+        self.emulation.group_cores.extend(groups.cores());
+    }
+}
+
+/// The settings that shape a job's nodes and links, besides its topology.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Emulation {
+    /// Modelled cores of each node whose group sets none. Defaults to 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cores: Option<u32>,
+    /// Modelled cores of each member, by group.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub group_cores: BTreeMap<String, u32>,
+    /// Length in packets of the queue in front of a limited link, where the topology sets none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queue: Option<u32>,
+    /// How flows share a limited link.
+    pub queueing: Queueing,
+    /// The sites that each pinned group's members take in turn, numbered from 0.
+    #[serde(skip_serializing_if = "Pins::is_empty")]
+    pub pins: Pins,
+    /// Names of the topology's sites. Without them, programs see the sites' numbers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub site_names: Option<SiteNames>,
+}
+
+/// How flows share a limited link.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Queueing {
+    /// Each flow has its own queue, and they take turns.
+    #[default]
+    Fair,
+    /// All flows share one queue.
+    Fifo,
+}
+
+impl Emulation {
+    pub fn is_default(&self) -> bool {
+        *self == Emulation::default()
+    }
+
+    /// Fails if a number is out of range. The pins can only be [checked](Pins::check) against a topology.
+    pub fn check(&self) -> Result<(), String> {
+        for cores in self.cores.iter().chain(self.group_cores.values()) {
+            if !(1..=MAX_CORES).contains(cores) {
+                return Err(format!("a node must have between 1 and {MAX_CORES} cores, not {cores}"));
+            }
+        }
+        if self.queue == Some(0) {
+            return Err("a queue must have room for at least 1 packet".to_owned());
+        }
+        Ok(())
+    }
+
+    pub fn node_cores(&self) -> Cores {
+        Cores { of_all: self.cores, of_groups: self.group_cores.clone().into_iter().collect() }
+    }
+
+    pub fn queues(&self) -> Queues {
+        Queues { packets: self.queue, is_fifo: self.queueing == Queueing::Fifo }
+    }
+
+    pub fn set_queues(&mut self, queues: Queues) {
+        self.queue = queues.packets;
+        self.queueing = if queues.is_fifo { Queueing::Fifo } else { Queueing::Fair };
+    }
 }
 
 /// Path of the topology among a job's files.
@@ -129,7 +208,9 @@ impl Default for Submission {
             max_time: 10_000.0,
             grace_time: 5.0,
             arguments: Vec::new(),
-            environment: Environment::default(),
+            environment: BTreeMap::new(),
+            emulation: Emulation::default(),
+            check_time: None,
             churn: None,
             faults: None,
             topology: None,

@@ -1,15 +1,13 @@
-//! Sessions that released versions recorded: this version reads their messages, and they can read its messages.
+//! Sessions that released versions recorded. Their reports can still be in a spool, so this version has to read them whole.
 //!
-//! Each line of a recording is `ToSplayd` or `ToController`, then a message in base64.
+//! Each line of a recording is a message to the controller, in base64.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use serde_bencode::value::Value;
-use splay_protocol::session::{ToController, ToSplayd, decode, encode};
+use splay_protocol::session::{ToController, decode, encode};
 
-/// A release reads a message if it has all that the release itself would write.
+/// Whether a message has all that the release wrote.
 fn contains(new: &Value, released: &Value) -> bool {
     match (new, released) {
         (Value::Dict(new), Value::Dict(released)) => {
@@ -22,9 +20,9 @@ fn contains(new: &Value, released: &Value) -> bool {
     }
 }
 
-fn check<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> String {
+fn check(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes);
-    let message: T = decode(bytes).unwrap_or_else(|error| panic!("{error}: {text}"));
+    let message: ToController = decode(bytes).unwrap_or_else(|error| panic!("{error}: {text}"));
     let [new, released] =
         [&encode(&message), bytes].map(|bytes| serde_bencode::from_bytes(bytes).expect("bencode"));
     assert!(contains(&new, &released), "{new:?} lacks something of {text}");
@@ -33,18 +31,12 @@ fn check<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> String {
 }
 
 #[test]
-fn messages_of_release_0_1_0_pass_in_both_directions() {
+fn the_messages_of_a_splayd_of_release_0_1_0_are_read_whole() {
     let mut kinds = std::collections::BTreeSet::new();
     for line in include_str!("released/0.1.0.txt").lines() {
-        let (side, text) = line.split_once(' ').expect("a side and a message");
-        let bytes = STANDARD.decode(text).expect("base64");
-        kinds.insert(match side {
-            "ToSplayd" => check::<ToSplayd>(&bytes),
-            "ToController" => check::<ToController>(&bytes),
-            _ => panic!("{line}"),
-        });
+        kinds.insert(check(&STANDARD.decode(line).expect("base64")));
     }
-    for kind in ["challenge", "enrol", "hello", "welcome", "deploy", "agenda", "start", "report", "status"] {
+    for kind in ["enrol", "hello", "report", "status"] {
         assert!(kinds.contains(kind), "the recording has no {kind}: {kinds:?}");
     }
 }

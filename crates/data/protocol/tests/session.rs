@@ -2,9 +2,10 @@
 
 use proptest::prelude::*;
 use serde_bytes::ByteBuf;
-use splay_model::seed::Seeding;
+use splay_model::topology::SiteNames;
 use splay_model::{Limits, ListType, Node};
 use splay_protocol::session::*;
+use splay_protocol::submission::{Emulation, Queueing};
 
 fn text<T: serde::Serialize>(message: &T) -> String {
     String::from_utf8(encode(message)).expect("plain text here")
@@ -26,8 +27,6 @@ fn orders_are_golden() {
         positions: vec![(4, 1)],
         list_type: ListType::Random,
         list_size: 0,
-        unproven: 0,
-        whole: 0,
     });
     assert_eq!(
         text(&nodes),
@@ -48,16 +47,16 @@ fn a_job_order_is_golden() {
         files: vec![],
         arguments: vec![],
         environment: Default::default(),
+        emulation: Default::default(),
         limits: Limits::default(),
         seed: "7".into(),
-        seeding: Seeding::V1,
         max_seconds: 9,
         grace_ms: 5000,
         churn: 1,
         faults: 0,
         topology: Some(TopologyOrder { path: ".topology".into(), shuffled: 1 }),
         etcd: Some(EtcdAccess { user: "j1".into(), password: "s".into() }),
-        key: Some(JobKey("k".into())),
+        key: JobKey("k".into()),
         private: 1,
     };
     let written = text(&ToSplayd::Deploy(order.clone()));
@@ -71,24 +70,21 @@ fn a_job_order_is_golden() {
     let topology = "8:topologyd4:path9:.topology8:shuffledi1ee";
     let end = format!("11:max_secondsi9e4:name1:n7:privatei1e5:seatsld4:seati1eee4:seed1:7{topology}ee");
     assert!(written.ends_with(&end), "{written}");
-    // The first version wrote the order without these fields.
-    let later = ["5:churni1e", "8:grace_msi5000e", "3:key1:k", "7:privatei1e", topology, etcd]
-        .into_iter()
-        .chain(["28:job_receive_bytes_per_secondi0e", "25:job_send_bytes_per_secondi0e"]);
-    let before = later.fold(written, |text, field| text.replace(field, ""));
-    let read: ToSplayd = decode(before.as_bytes()).unwrap();
-    assert_eq!(
-        read,
-        ToSplayd::Deploy(JobOrder {
-            grace_ms: 0,
-            churn: 0,
-            topology: None,
-            etcd: None,
-            key: None,
-            private: 0,
-            ..order
-        })
-    );
+    let emulation = Emulation {
+        cores: Some(4),
+        group_cores: [("a".to_owned(), 8)].into(),
+        queue: Some(30),
+        queueing: Queueing::Fifo,
+        pins: [("a".to_owned(), vec![0, 3])].into_iter().collect(),
+        site_names: None,
+    };
+    for names in
+        [SiteNames::Regions, SiteNames::Numbered(String::new()), SiteNames::Listed(vec!["a,b".into()])]
+    {
+        let emulation = Emulation { site_names: Some(names), ..emulation.clone() };
+        let message = ToSplayd::Deploy(JobOrder { emulation, ..order.clone() });
+        assert_eq!(decode::<ToSplayd>(&encode(&message)).unwrap(), message);
+    }
 }
 
 #[test]

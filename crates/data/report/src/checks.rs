@@ -51,7 +51,7 @@ pub fn word_of(value: impl Serialize) -> String {
     value.as_str().expect("a variant without fields is a string").to_owned()
 }
 
-/// The reverse of [`word_of`]; `None`: it is a word of a later release.
+/// The reverse of [`word_of`]; `None`: this release doesn't know the word.
 pub fn from_word<T: DeserializeOwned>(word: String) -> Option<T> {
     serde_json::from_value(word.into()).ok()
 }
@@ -102,6 +102,7 @@ pub enum Gap {
     IncompleteHistory,
     NeedsTime,
     Twins,
+    /// Only in stored verdicts.
     MixedReleases,
 }
 
@@ -170,9 +171,9 @@ impl fmt::Display for Gap {
             Gap::MissingReports => "some of the job's reports are missing",
             Gap::DuringFaults => "the faults aren't over when the program gives it",
             Gap::NeedsSimulation => "only a simulation sees all nodes at the same instant",
-            Gap::IncompleteHistory => "the testbed couldn't deliver all of it: it exceeds max_log_bytes, an operation exceeds 1 MiB, or a splayd is lost or too old",
+            Gap::IncompleteHistory => "the testbed couldn't deliver all of it: it exceeds max_log_bytes, an operation exceeds 1 MiB, or a splayd is lost",
             Gap::NeedsTime => "messages can take any time in an exploration; use `splay hunt`",
-            Gap::MixedReleases => "some instances ran on splayds of release 0.6.0 or earlier, which ignore its `level`; keep the job off them with --splayd-version",
+            Gap::MixedReleases => "some instances ran on splayds that ignored its `level`",
             Gap::Twins => "the judge would query the Byzantine nodes too",
         })
     }

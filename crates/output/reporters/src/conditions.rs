@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::time::Duration;
 
-use splay_model::departure::{Cause, Departure, DepartureKind, Severity};
+use splay_model::departure::{Cause, Departure, Severity};
 use splay_model::host::HostRecord;
 use splay_protocol::api::{CHURN_NOT_KEPT, Job, JobEventKind, NO_SEAT};
 use splay_protocol::job_reports::ReportKind;
@@ -19,19 +19,6 @@ const NOTABLE_UNCERTAINTY: Duration = Duration::from_millis(1);
 
 /// A silence that is too short for an outage can affect a protocol for this long, because retries back off.
 const SILENCE_EFFECT: Duration = Duration::from_secs(5);
-
-/// The warning about a job whose instances ran on splayds of several releases.
-pub fn mixed_releases(job: &Job) -> Option<Departure> {
-    if job.releases.len() < 2 {
-        return None;
-    }
-    let text = format!(
-        "the job ran on splayds of different releases ({}), whose libraries and emulated networks differ; \
-         choose one with --splayd-version",
-        job.releases.join(", ")
-    );
-    Some(Departure::warning(Cause::Machine, text).of_kind(DepartureKind::MixedReleases))
-}
 
 /// What a note in a job's history means for its results.
 pub fn departure_of_note(text: &str) -> Departure {
@@ -103,7 +90,6 @@ impl Conditions {
         }
     }
 
-    /// Splayds of release 0.5.0 and earlier don't describe their machines.
     pub fn hosts(&self) -> Vec<&HostRecord> {
         self.hosts.values().collect()
     }

@@ -54,8 +54,6 @@ pub(crate) struct RecordedHistory {
     pub(crate) level: Level,
     /// Another level that an instance has asked for.
     other_level: Option<Level>,
-    /// A splayd of release 0.6.0 or earlier has reported an operation. It knows neither sessions nor levels.
-    has_old_splayd: bool,
     events: Vec<HistoryEvent>,
     /// Numbers the sessions. A thread's session also has its instance and that instance's incarnation.
     sessions: BTreeMap<(Session, Option<(InstanceNumber, u32)>), u32>,
@@ -65,15 +63,7 @@ pub(crate) struct RecordedHistory {
 impl RecordedHistory {
     pub(crate) fn new(model: Model, level: Level) -> RecordedHistory {
         let (sessions, incarnations) = (BTreeMap::new(), BTreeMap::new());
-        RecordedHistory {
-            model,
-            level,
-            other_level: None,
-            has_old_splayd: false,
-            events: Vec::new(),
-            sessions,
-            incarnations,
-        }
+        RecordedHistory { model, level, other_level: None, events: Vec::new(), sessions, incarnations }
     }
 
     pub(crate) fn require_level(&mut self, level: Level) {
@@ -96,7 +86,6 @@ impl RecordedHistory {
             // An instance numbers its operations from 1 again after restarting.
             let incarnation = self.incarnations.entry(instance).or_default();
             *incarnation += u32::from(number == 1);
-            self.has_old_splayd |= session.is_none();
             let session = session.unwrap_or(Session::Thread(0));
             let owner = matches!(session, Session::Thread(_)).then_some((instance, *incarnation));
             let next = self.sessions.len() as u32;
@@ -214,7 +203,6 @@ pub(crate) enum HistoryResult {
     Undecided(Undecided),
     /// The clocks' errors could be hiding a violation.
     UncertainClocks,
-    MixedReleases,
     Violated {
         message: String,
         concerned: Vec<InstanceNumber>,
@@ -245,9 +233,6 @@ pub(crate) fn judge(
     clocks: &[MachineClock],
 ) -> HistoryResult {
     if let Some(other) = recorded.other_level {
-        if recorded.has_old_splayd {
-            return HistoryResult::MixedReleases;
-        }
         let (one, other) = (recorded.level.name(), other.name());
         return HistoryResult::invalid(format!(
             "some instances check it at the level `{one}`, and others at `{other}`"

@@ -1,7 +1,7 @@
 //! Judges the checks of a testbed's job from its reports.
 //!
 //! The controller does this to store the job's verdict. A command that waits for the job does it too, because its controller may
-//! be older, or may find the history too large. They agree because both use these rules, and a search counts steps, not time.
+//! find the history too large. They agree because both use these rules, and a search counts steps, not time.
 
 use std::time::Duration;
 
@@ -19,16 +19,16 @@ use crate::conditions::Conditions;
 
 pub fn set_check_time(submission: &mut Submission, time: Duration) {
     if time != DEFAULT_CHECK_TIME {
-        submission.environment.check_time = Some(time);
+        submission.check_time = Some(time.as_secs_f64());
     }
 }
 
 /// The time for checking each of a job's histories.
 pub fn check_time(submission: &Submission) -> Duration {
-    submission.environment.check_time.unwrap_or(DEFAULT_CHECK_TIME)
+    submission.check_time.map_or(DEFAULT_CHECK_TIME, Duration::from_secs_f64)
 }
 
-/// The report that an instance has made; `None`: it isn't about a check, or comes from a later release.
+/// The report that an instance has made; `None`: it isn't about a check, or this release doesn't know its words.
 pub fn check_report(what: ReportKind) -> Option<CheckReport> {
     let reachable = |name, stage| CheckReport::Stage { name, kind: CheckKind::Reachable, stage };
     Some(match what {
@@ -67,7 +67,7 @@ fn decode(values: &[String]) -> Option<Vec<Value>> {
 /// Why there are no more reports, which is the gap of the checks that were still waiting.
 pub fn end_of(job: &Job, conditions: &Conditions) -> Gap {
     let lacks_reports = conditions.has_lost_reports
-        || job.missing_results.as_ref().is_some_and(|missing| !missing.interrupted_splayds.is_empty())
+        || !job.missing_results.interrupted_splayds.is_empty()
         || job.logs.cut_lines > 0
         || job.logs.dropped_lines > 0
         || conditions.clocks(job).is_none();

@@ -52,7 +52,7 @@ pub fn workload_seconds(
             let last = [&own, &successes, &failures, &marks].into_iter().flatten().map(time).max()?;
             (start, if marks.contains(&(last, 0.0)) { last } else { run_end })
         }
-        // Releases up to 0.3.0 record no marks.
+        // A stored run can lack the marks.
         None => (own.iter().map(time).min()? - MICROSECONDS, own.iter().map(time).max()?),
     };
     Some((start - TIMER_SLACK + MICROSECONDS).max(0) / MICROSECONDS..(end + TIMER_SLACK) / MICROSECONDS)

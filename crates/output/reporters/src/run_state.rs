@@ -69,10 +69,6 @@ pub struct JobOutcome {
     pub early_end: Option<Duration>,
     /// The exit status, if the events give no reason for another.
     pub status: u8,
-    /// A splayd or the controller is of a release without typed reports, which tells neither traffic nor reached states.
-    pub is_untyped: bool,
-    /// A splayd or the controller is of a release that counts writes instead of messages, and no bytes on the wire.
-    pub counts_writes: bool,
 }
 
 #[derive(Debug)]
@@ -250,7 +246,6 @@ impl RunState {
 
     fn end(&self) -> Gap {
         match (&self.job, self.cause) {
-            (Some(JobOutcome { is_untyped: true, .. }), _) => Gap::MissingReports,
             (Some(JobOutcome { end: Some(end), .. }), _) => *end,
             (_, None) => Gap::InstancesEnded,
             (_, Some(StopCause::TimeLimit)) => Gap::TimeLimit,
@@ -379,9 +374,7 @@ impl RunState {
     }
 
     pub fn reported(&self) -> Reported {
-        let is_typed = self.job.as_ref().is_none_or(|job| !job.is_untyped);
-        let wire_bytes = is_typed && self.job.as_ref().is_none_or(|job| !job.counts_writes);
-        Reported { kinds: true, drops: is_typed, wire_bytes }
+        Reported { kinds: true, drops: true, wire_bytes: true }
     }
 
     /// Usage of all instances together.

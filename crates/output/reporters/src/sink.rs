@@ -276,7 +276,6 @@ mod tests {
             sink_with(EventKind::Checked { instance: 1, check }).finish_job(outcome).unwrap()
         };
         assert_eq!(status(JobOutcome::default()), 1);
-        assert_eq!(status(JobOutcome { is_untyped: true, ..JobOutcome::default() }), 0);
         assert_eq!(
             status(JobOutcome { end: Some(Gap::MissingReports), status: 16, ..JobOutcome::default() }),
             16

@@ -50,10 +50,6 @@ impl Reporter for TrafficFile {
     }
 
     fn finish(&mut self, run_state: &RunState) -> Result<(), ReporterError> {
-        // The traffic of only some machines would look like that of all.
-        if run_state.job().is_some_and(|job| job.is_untyped) {
-            return Ok(());
-        }
         let (mut text, mut drops) = (format!("{COLUMNS}\n"), format!("{DROPS_COLUMNS}\n"));
         let mut wire = format!("{WIRE_COLUMNS}\n");
         for ((group, kind), seconds) in &mut self.counts {

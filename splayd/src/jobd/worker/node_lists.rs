@@ -4,7 +4,7 @@
 //! that, because its updates arrive late and omit instances that have exited. So each worker follows the churn schedule by
 //! its own clock, and the controller's updates only feed `job.get_live_nodes()`.
 //!
-//! Controllers up to 0.6.0 only send the schedule along with faults. In their other jobs with churn, the updates feed both.
+//! If a stored job with churn lacks the schedule among its files, the updates feed both.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -189,10 +189,7 @@ pub fn show(args: JobArgs) -> Result<ExitCode, Failure> {
     }
     let job = fetch_job(&args.target.client()?, &args.id)?;
     if args.checks {
-        let judged = crate::testbed::checks::fetch(&args.target.client()?, &job, None)?;
-        let too_old =
-            || Failure::Testbed("--checks needs a controller running release 0.5.0 or later".to_owned());
-        let (checks, _) = judged.ok_or_else(too_old)?;
+        let (checks, _) = crate::testbed::checks::fetch(&args.target.client()?, &job, None)?;
         if checks.is_empty() && !job.checks.is_empty() {
             return Err(Failure::Testbed(format!(
                 "the job's reports have been removed; `splay job {}` still shows its verdict",
@@ -279,7 +276,7 @@ fn about(job: &Job, only: Option<&InstanceSet>, all: bool) -> String {
     field("job", format!("{} {}", summary.id, summary.name));
     field("description", job.submission.description.clone());
     field("arguments", shell_line(&job.submission.arguments));
-    field("groups", sizes_in_environment(&job.submission.environment.variables));
+    field("groups", sizes_in_environment(&job.submission.environment));
     field("releases", job.releases.join(", "));
     field("owner", summary.owner.clone());
     field("state", format!("{}{why}", outcome_text(summary)));

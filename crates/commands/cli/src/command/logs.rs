@@ -189,8 +189,8 @@ fn follow(
             JobUpdate::ControllerBack => print_status("reconnected to the controller"),
             JobUpdate::LinesEnd => {
                 out.flush()?;
-                let judged = retry(|| checks::fetch(&client, &fetch_job(&client, &args.id)?, None))?;
-                for line in judged.iter().flat_map(|(checks, _)| checks.lines()) {
+                let (checks, _) = retry(|| checks::fetch(&client, &fetch_job(&client, &args.id)?, None))?;
+                for line in checks.lines() {
                     print_status(&line);
                 }
                 return Ok(ExitCode::SUCCESS);

@@ -358,13 +358,13 @@ mod tests {
             .expect("a splayd")
         };
         let all = [
-            splayd("lab-01", "0.2.0", "online"),
-            splayd("lab-02", "0.1.0", "online"),
-            splayd("lab-03", "0.1.0", "offline"),
-            splayd("lab-04", "0.1.0", "revoked"),
+            splayd("lab-01", "2.0.0", "online"),
+            splayd("lab-02", "1.0.0", "online"),
+            splayd("lab-03", "1.0.0", "offline"),
+            splayd("lab-04", "1.0.0", "revoked"),
         ];
-        assert_eq!(other_versions(&all, "0.2.0"), "not the controller's version, 0.2.0: lab-02, lab-03\n");
-        assert_eq!(other_versions(&all[..1], "0.2.0"), "");
+        assert_eq!(other_versions(&all, "2.0.0"), "not the controller's version, 2.0.0: lab-02, lab-03\n");
+        assert_eq!(other_versions(&all[..1], "2.0.0"), "");
 
         let mut all = all;
         for (splayd, ahead) in all.iter_mut().zip([-10_800.0, 0.5, 7200.0, 7200.0]) {

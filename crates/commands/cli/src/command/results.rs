@@ -91,7 +91,7 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
     if let Some(line) = missing.interruption() {
         print_status(&line);
     }
-    if missing.unnamed > 0 || missing.uncertain {
+    if missing.unnamed > 0 {
         print_status(&format!(
             "the controller doesn't know the name of every missing file; `splay job {}` shows why",
             args.id

@@ -15,10 +15,9 @@ use splay_engines::input::task;
 use splay_engines::job::flags::SubmissionFlags;
 use splay_engines::job::request::collect_options;
 use splay_engines::job::task::JobTask;
-use splay_engines::sim::release::{has_earlier_links, ignores_cores};
-use splay_model::access::ACCESS_VARIABLE;
 use splay_model::quantity::positive_duration;
 use splay_protocol::api::{Health, Submit, Submitted};
+use splay_protocol::release::{RELEASE, check_submitter};
 use splay_runtime::program::Program;
 
 use super::run::{JobRun, audit_job};
@@ -151,26 +150,8 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     let mut request = collect_options(&task, &source)?;
     let files = job_files::collect(&task.app, source, &task.files)?;
     let client = target.client()?;
+    check_submitter(RELEASE, &client.get::<Health>("/health")?.version).map_err(Failure::Usage)?;
     client.check_upload(files.files.len(), files.bytes)?;
-    if request.submission.environment.variables.contains_key(ACCESS_VARIABLE)
-        && !client.get::<Health>("/health")?.emulates_access
-    {
-        return Err(Failure::Usage(
-            "this controller would ignore access links, NAT, one-way links and loss within a site; they need release 0.5.0".into(),
-        ));
-    }
-    if !request.spec.engine.real.queues.queues().is_default()
-        && has_earlier_links(&client.get::<Health>("/health")?.version)
-    {
-        return Err(Failure::Usage(
-            "--queue and --queueing need a controller running release 0.6.0 or later".into(),
-        ));
-    }
-    if request.submission.environment.cores.are_set()
-        && ignores_cores(&client.get::<Health>("/health")?.version)
-    {
-        return Err(Failure::Usage("cores need a controller running release 0.7.0 or later".into()));
-    }
     let submit =
         Submit { submission: request.submission, app: files.app, files: files.files, native: request.native };
     let Some(runs) = task.runs else {

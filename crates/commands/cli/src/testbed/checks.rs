@@ -6,7 +6,7 @@ use splay_common::failure::Failure;
 use splay_engines::report::layer_members::OverlapWarning;
 use splay_model::departure::Severity;
 use splay_model::groups::Groups;
-use splay_protocol::api::{ErrorCode, Job};
+use splay_protocol::api::Job;
 use splay_protocol::job_reports::{JobReport, ReportKind};
 use splay_report::ProgramSeed;
 use splay_report::checks::Checks;
@@ -20,10 +20,10 @@ use super::sse;
 
 fn overlap_warning(job: &Job) -> OverlapWarning {
     let instances = job.summary.instances;
-    OverlapWarning::new(Groups::of_environment(&job.submission.environment.variables, instances), instances)
+    OverlapWarning::new(Groups::of_environment(&job.submission.environment, instances), instances)
 }
 
-/// Warns about layers that overlap, without judging any check. An older controller has no reports to look at.
+/// Warns about layers that overlap, without judging any check.
 pub fn warn_of_overlaps(client: &Client, job: &Job) {
     let path = format!("/jobs/{}/checks", path_segment(&job.summary.id));
     let Ok(mut stream) = client.stream(&path, &[]) else { return };
@@ -36,16 +36,13 @@ pub fn warn_of_overlaps(client: &Client, job: &Job) {
 }
 
 /// Judges a job's checks, and warns about overlapping layers and seeds from the clock. `check_time` overrides
-/// the job's own. `None`: the controller is of release 0.4.0 or earlier, and keeps no reports.
+/// the job's own.
 pub fn fetch(
     client: &Client,
     job: &Job,
     check_time: Option<Duration>,
-) -> Result<Option<(Checks, Conditions)>, Failure> {
-    let mut stream = match client.stream(&format!("/jobs/{}/checks", path_segment(&job.summary.id)), &[]) {
-        Err(Failure::Refused { code: ErrorCode::NotFound, .. }) => return Ok(None),
-        opened => opened?,
-    };
+) -> Result<(Checks, Conditions), Failure> {
+    let mut stream = client.stream(&format!("/jobs/{}/checks", path_segment(&job.summary.id)), &[])?;
     let (mut checks, mut overlaps) = (JobChecks::default(), overlap_warning(job));
     let mut seeds = ProgramSeeds::default();
     while let Ok(Some(event)) = sse::next(&mut stream) {
@@ -55,7 +52,7 @@ pub fn fetch(
                     tell(&departure);
                 }
                 let check_time = check_time.unwrap_or_else(|| job_checks::check_time(&job.submission));
-                return Ok(Some((checks.conclude(job, check_time), checks.conditions)));
+                return Ok((checks.conclude(job, check_time), checks.conditions));
             }
             Ok(JobReport { what: ReportKind::Layer { layer }, .. }) => {
                 overlaps.add(&layer).iter().for_each(tell)

@@ -169,11 +169,14 @@ impl Client {
 
 /// Names the limit of a controller that an upload exceeds.
 fn exceeded_limit(controller: &Health, files: usize, bytes: u64) -> Option<String> {
-    if let Some(most) = controller.max_upload_files.filter(|most| files > *most as usize) {
+    let most = controller.max_upload_files;
+    if files > most as usize {
         return Some(format!("too many files ({files}): this controller accepts at most {most}"));
     }
-    let most = controller.max_upload_bytes.filter(|most| bytes > *most)?;
-    let (bytes, most) = size_and_limit_text(bytes, most);
+    if bytes <= controller.max_upload_bytes {
+        return None;
+    }
+    let (bytes, most) = size_and_limit_text(bytes, controller.max_upload_bytes);
     Some(format!(
         "the upload is too large ({bytes}): this controller accepts at most {most} (max_upload_bytes)"
     ))

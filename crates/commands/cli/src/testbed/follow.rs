@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crossbeam_channel::Sender;
 use splay_common::failure::Failure;
-use splay_protocol::api::{ErrorCode, JobEvent, LogLine};
+use splay_protocol::api::{JobEvent, LogLine};
 use splay_protocol::job_reports::{JobReport, ReportKind};
 
 use super::client::{Client, Stream, is_temporary, path_segment};
@@ -110,7 +110,7 @@ pub fn lines(client: Arc<Client>, id: String, query: String, tail: Option<u64>, 
     });
 }
 
-/// Follows a job's reports on an OS thread. A controller of release 0.4.0 or earlier has none: then its lines are followed.
+/// Follows a job's reports on an OS thread.
 pub fn reports(client: Arc<Client>, id: String, updates: Sender<JobUpdate>) {
     let path = format!("/jobs/{}/reports", path_segment(&id));
     std::thread::spawn(move || {
@@ -123,12 +123,8 @@ pub fn reports(client: Arc<Client>, id: String, updates: Sender<JobUpdate>) {
             });
             report.what != ReportKind::End && updates.send(JobUpdate::Report(report)).is_ok()
         };
-        match read_until_over(&client, None, &updates, &mut String::new(), open, handle) {
-            Err(Failure::Refused { code: ErrorCode::NotFound, .. }) => {
-                lines(client, id, String::new(), None, updates)
-            }
-            read => drop(updates.send(read.map_or_else(JobUpdate::Failed, |()| JobUpdate::LinesEnd))),
-        }
+        let read = read_until_over(&client, None, &updates, &mut String::new(), open, handle);
+        let _ = updates.send(read.map_or_else(JobUpdate::Failed, |()| JobUpdate::LinesEnd));
     });
 }
 
@@ -198,8 +194,14 @@ mod tests {
 
     #[test]
     fn a_line_is_told_once() {
-        let line =
-            |number, at_us| LogLine { at_us, position: 1, number, kind: "out".into(), text: String::new() };
+        let line = |number, at_us| LogLine {
+            at_us,
+            position: 1,
+            number,
+            kind: "out".into(),
+            text: String::new(),
+            is_sample: false,
+        };
         let mut seen = SeenLines::default();
         assert!(seen.add(&line(1, 500_000_000)) && seen.add(&line(2, 400_000_000)));
         assert!(!seen.add(&line(1, 500_000_000)));

@@ -2,7 +2,6 @@
 
 use anstyle::{AnsiColor, Style};
 use splay_protocol::api::LogLine;
-use splay_protocol::sample_line::SampleLine;
 use splay_reporters::terminal::{COLOURS, thread_error};
 
 use super::times::log_time;
@@ -56,11 +55,6 @@ impl LineFormat {
     }
 }
 
-/// If a program prints what looks like a sample, splayd puts a space before it.
-pub fn is_sample(line: &LogLine) -> bool {
-    line.kind == "out" && SampleLine::resembles(line.text.as_bytes())
-}
-
 /// Words a thread's error as `splay run` does.
 pub fn with_plain_error(line: LogLine) -> LogLine {
     if line.kind == "err" && line.text.starts_with("[splay.events] E: ") {
@@ -75,8 +69,14 @@ mod tests {
 
     #[test]
     fn lines_look_as_those_of_a_run() {
-        let line =
-            LogLine { at_us: 12_500_000, position: 7, number: 1, kind: "out".into(), text: "hi".into() };
+        let line = LogLine {
+            at_us: 12_500_000,
+            position: 7,
+            number: 1,
+            kind: "out".into(),
+            text: "hi".into(),
+            is_sample: false,
+        };
         let mut layout =
             LineFormat { width: 2, started_at: Some(11.0), clock: false, coloured: false, json: false };
         assert_eq!(layout.line(&line), "[ 7]    1.500 hi\n");

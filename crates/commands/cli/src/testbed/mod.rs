@@ -167,8 +167,7 @@ pub fn fetch_results(client: &Client, job: &Job) -> Result<(Vec<ResultFile>, Mis
     if later.removed_at.is_some() {
         return Ok((Vec::new(), Missing { is_removed: true, ..Missing::default() }));
     }
-    let [before, after] =
-        [job, &later].map(|job| Missing::find(&files, job.missing_results.as_ref(), &job.history));
+    let [before, after] = [job, &later].map(|job| Missing::find(&files, &job.missing_results));
     Ok((files, before.or_worse(after)))
 }
 

@@ -14,13 +14,13 @@ use splay_common::interrupt;
 use splay_model::departure::Severity;
 use splay_model::quantity::counted;
 use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill, LogLine};
-use splay_report::checks::{CheckState, Checks};
-use splay_reporters::conditions::{departure_of_note, mixed_releases};
+use splay_report::checks::CheckState;
+use splay_reporters::conditions::departure_of_note;
 
 use super::client::{Client, path_segment, retry};
 use super::delivery::Delivery;
 use super::follow::{self, JobUpdate};
-use super::lines::{LineFormat, is_sample, with_plain_error};
+use super::lines::{LineFormat, with_plain_error};
 use super::missing_results::STATUS_MISSING_RESULTS;
 use super::outcome::{exit_status, goes_on_text, move_text, state_text, summary_text};
 use super::{checks, coloured, fetch_job, fetch_results, print};
@@ -205,7 +205,7 @@ impl JobWatch {
             return print(&format!("{}\n", serde_json::json!({ "line": line })));
         }
         // Samples would bury the program's output in a terminal, but a script may be reading them from a pipe.
-        if is_sample(&line) && io::stdout().is_terminal() {
+        if line.is_sample && io::stdout().is_terminal() {
             self.hidden_samples += 1;
             return Ok(());
         }
@@ -237,11 +237,9 @@ impl JobWatch {
     fn finish(&mut self) -> Result<ExitCode, Failure> {
         self.bar.finish_and_clear();
         let mut job = retry(|| fetch_job(&self.client, &self.id))?;
-        let (checks, conditions) =
-            retry(|| checks::fetch(&self.client, &job, self.options.check_time))?.unzip();
-        let mut conditions = conditions.unwrap_or_default();
+        let (checks, mut conditions) = retry(|| checks::fetch(&self.client, &job, self.options.check_time))?;
         conditions.flaws.extend(self.flaws.drain(..));
-        let is_violated = checks.as_ref().is_some_and(|checks| checks.has(CheckState::Violated));
+        let is_violated = checks.has(CheckState::Violated);
         let outcome = summary_text(&job.summary, is_violated);
         if job.summary.is_at_time_limit() && self.options.ends_at_limit {
             job.summary.state = JobState::Ended;
@@ -253,9 +251,6 @@ impl JobWatch {
         }
         // A job with churn is meant to outlive its machines.
         let has_moved = job.churn.as_ref().is_some_and(|churn| churn.moved > 0);
-        if let Some(departure) = mixed_releases(&job) {
-            print_status(&departure.labelled());
-        }
         let disturbances = conditions.disturbances();
         for text in conditions.warnings().iter().chain(&disturbances).chain(&conditions.flaws) {
             print_status(&format!("warning: {text}"));
@@ -268,7 +263,7 @@ impl JobWatch {
                 let samples = counted(self.hidden_samples, "sample");
                 self.print_note(&format!("the job measured {samples}: see `splay logs {}`", self.id));
             }
-            for line in checks.iter().flat_map(Checks::lines) {
+            for line in checks.lines() {
                 print_status(&line);
             }
             if is_violated {
@@ -287,7 +282,7 @@ impl JobWatch {
             _ if is_violated => STATUS_INSTANCE_FAILED,
             0 if !conditions.flaws.is_empty() => STATUS_MISSING_RESULTS,
             0 if !missing.is_empty() || !disturbances.is_empty() && !has_moved => STATUS_MISSING_RESULTS,
-            0 if checks.as_ref().is_some_and(Checks::has_undecided) => STATUS_UNDECIDED,
+            0 if checks.has_undecided() => STATUS_UNDECIDED,
             status => status,
         }))
     }

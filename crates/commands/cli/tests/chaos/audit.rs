@@ -97,7 +97,7 @@ pub fn plain(testbed: &Testbed, job: &Job, affected: &Affected, total: u32, widt
     let starts = starts(job);
     let count = job.submission.instances;
     assert_eq!(job.members.len(), count as usize, "{job:#?}");
-    let missing = job.missing_results.as_ref().expect("the controller tells it");
+    let missing = &job.missing_results;
     let interrupted = &missing.interrupted_splayds;
     assert!(missing.count == 0 && interrupted.iter().all(|name| affected.contains(name)), "{missing:?}");
     let (files, folder) = testbed.fetched(id, if interrupted.is_empty() { 0 } else { 16 });

@@ -217,7 +217,7 @@ impl Scenario {
         let mut plan = FaultPlan::empty(population, seed);
         let as_trace = Vec::from_iter(churn.as_ref().and_then(AskedChurn::of_trace));
         if let Some(text) = &job.faults {
-            let groups = Groups::of_environment(&job.environment.variables, population);
+            let groups = Groups::of_environment(&job.environment, population);
             plan = TestbedFaults::parse(text)
                 .and_then(|faults| faults.plan(population, &groups, churn, seed))
                 .map_err(|error| Failure::Usage(format!("--faults: {}", error.message)))?;
@@ -245,7 +245,6 @@ impl Scenario {
         }
         let mut script = Script { churn: Vec::new(), ..script.clone() };
         script.faults.retain(|rule| !rule.fault.is_churn());
-        script.simplify_names();
         job.faults = (!script.faults.is_empty()).then(|| script.to_string());
         Ok(())
     }

@@ -7,12 +7,11 @@ use std::sync::Mutex;
 use splay_common::failure::Failure;
 use splay_import::latency::LatencyOptions;
 use splay_import::text::decode;
-use splay_model::access::ACCESS_VARIABLE;
-use splay_model::environment::Environment;
 use splay_model::groups::{Group, Groups};
 use splay_model::quantity::check_delay_unit;
 use splay_model::seed::Seed;
 use splay_model::topology::{Generator, Pins, Shape, SiteNames, Sites, Topology};
+use splay_protocol::submission::Emulation;
 use splay_reporters::warnings::{remark, warn};
 
 /// A job's whole environment has at most 64 KiB.
@@ -71,18 +70,15 @@ impl PlacedTopology {
         Sites::new(self.names.clone(), &self.loaded.topology, &self.sites)
     }
 
-    /// Returns the text for a testbed, and adds to a job's environment what splayds need to place the nodes.
-    pub fn submit(&self, environment: &mut Environment) -> String {
-        if !self.pins.is_empty() || self.sites.len() > self.loaded.topology.sites() {
-            environment.pins = Some(self.pins.clone());
-        }
-        if self.names.to_string().len() > MAX_NAMES_BYTES {
+    /// Returns the text for a testbed, and adds to a job's settings what splayds need to place the nodes.
+    pub fn submit(&self, emulation: &mut Emulation) -> String {
+        emulation.pins = self.pins.clone();
+        if let SiteNames::Listed(names) = &self.names
+            && names.iter().map(|name| name.len() + 1).sum::<usize>() > MAX_NAMES_BYTES
+        {
             warn("the names of the sites are too long for a testbed, so the program only sees their numbers");
         } else {
-            environment.site_names = Some(self.names.clone());
-        }
-        if self.loaded.topology.needs_modelnet_extensions() {
-            environment.variables.entry(ACCESS_VARIABLE.to_owned()).or_default();
+            emulation.site_names = Some(self.names.clone());
         }
         self.loaded.topology.to_text()
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Arg, Args, Command, FromArgMatches};
 use serde::{Deserialize, Serialize};
 use splay_model::quantity::positive_duration;
-use splay_model::seed::{Seed, Seeding};
+use splay_model::seed::Seed;
 
 use super::options::JobOptions;
 use crate::input::options::{Options, Setting, options};
@@ -63,10 +63,6 @@ impl SubmissionFlags {
 
     pub fn set_seed(&mut self, seed: Seed) {
         self.options.seed = Some(seed.number);
-        // Controllers up to release 0.3.0 refuse a job that names its seeding.
-        if seed.seeding != Seeding::default() {
-            self.options.seeding = Some(seed.seeding);
-        }
     }
 
     /// Overrides the options from the job's files.

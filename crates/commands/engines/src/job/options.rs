@@ -8,17 +8,14 @@ mod limits;
 mod placement;
 pub(super) mod values;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
 use splay_model::ListType;
-use splay_model::environment::Environment;
 use splay_model::groups::Group;
 use splay_model::processor::cores;
 use splay_model::quantity::{duration, positive_duration};
-use splay_model::queues::{is_fifo, queue_length};
-use splay_model::seed::Seeding;
+use splay_model::queues::{Queues, is_fifo, queue_length};
 use splay_protocol::submission::{PlaceOrder, Submission};
 
 use self::limits::LimitOptions;
@@ -51,9 +48,6 @@ options! {
         /// controller].
         #[arg(long, value_name = "S", value_parser = whole::<u64>, help_heading = "Run")]
         pub seed: Option<u64>,
-        /// Choose how random numbers are derived from the seed; 1 matches releases up to 0.3.0 [default: 2].
-        #[arg(long, value_name = "VERSION", help_heading = "Run", hide_short_help = true)]
-        pub seeding: Option<Seeding>,
         /// Give the instances a shared key-value store, available through `etcd.new()` and job.etcd.
         #[arg(long, help_heading = "Run", hide_short_help = true)]
         pub etcd: bool,
@@ -168,7 +162,6 @@ impl JobOptions {
             arguments,
             environment,
             seed,
-            seeding,
             etcd,
             max_time,
             keep_broken,
@@ -197,7 +190,6 @@ impl JobOptions {
         set(&mut job.description, description);
         job.arguments = arguments;
         job.seed = seed;
-        job.seeding = seeding;
         job.etcd = etcd;
         set(&mut job.max_time, max_time.map(|time| time.as_secs_f64()));
         job.keep_broken = keep_broken;
@@ -212,13 +204,10 @@ impl JobOptions {
         }
 
         let pairs = environment.iter().filter_map(|item| item.split_once('='));
-        let variables: BTreeMap<_, _> =
-            pairs.map(|(name, text)| (name.to_owned(), text.to_owned())).collect();
-        job.environment = Environment::from(variables);
-        job.environment.check()?;
-        set(&mut job.environment.cores.of_all, cores.map(Some));
-        set(&mut job.environment.queues.packets, queue.map(Some));
-        set(&mut job.environment.queues.is_fifo, queueing.as_deref().map(is_fifo).transpose()?);
+        job.environment = pairs.map(|(name, text)| (name.to_owned(), text.to_owned())).collect();
+        job.emulation.cores = cores;
+        job.emulation
+            .set_queues(Queues { packets: queue, is_fifo: queueing.as_deref().map_or(Ok(false), is_fifo)? });
 
         limits.apply(&mut job.limits);
         placement.apply(job)

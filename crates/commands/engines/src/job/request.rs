@@ -20,7 +20,6 @@ use super::spec::{Submitter, Testbed, TestbedSpec, job_defaults};
 use super::task::JobTask;
 use crate::input::churn::{ExpandedChurn, Origin, interpret, read, read_toml_file, warn};
 use crate::input::groups::{check_pins, divide};
-use crate::input::run_args::SeedingArgs;
 use crate::input::scenario::{Scenario, ScenarioSource, initial_instances};
 use crate::input::topology::{PlacedTopology, SiteSource, check_generator_units};
 use crate::run::spec::{RealOptions, TimeLimit};
@@ -66,7 +65,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         // The results record the seed, and it decides how many nodes a script has, so the controller must not draw another.
         submission.seed.get_or_insert_with(|| rand::random::<u32>().into());
     }
-    let seed = submission.seeding.unwrap_or_default().seed(submission.seed.unwrap_or(1));
+    let seed = Seed::new(submission.seed.unwrap_or(1));
     let is_shuffled = submission.topology_places == PlaceOrder::Shuffled;
     let sites = SiteSource { topology: topology.clone(), seed, is_shuffled };
     let (mut expanded, mut initial) = (None, None);
@@ -79,18 +78,14 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
     }
     let (nodes, groups) = divide(&declared, submission.instances, expanded.as_ref(), u32::MAX)?;
     check_pins(&groups, topology.as_deref(), is_shuffled)?;
-    submission.environment.add_groups(&groups);
+    submission.add_groups(&groups);
     if expanded.is_none() {
         submission.instances = nodes;
     }
     if let Some(topology) = &topology {
         check_generator_units(topology)?;
         let placed = PlacedTopology::new(topology, nodes, &groups, seed, is_shuffled)?;
-        submission.topology = Some(placed.submit(&mut submission.environment));
-        if groups.pinned().next().is_some() && submission.environment.pins.is_some() {
-            // Controllers up to release 0.3.0 would ignore the pins. They refuse this field.
-            submission.seeding = Some(seed.seeding);
-        }
+        submission.topology = Some(placed.submit(&mut submission.emulation));
     }
     let mut scenario = Scenario::of_churn(expanded.clone());
     if let Some(path) = &faults {
@@ -110,7 +105,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         app: app.clone(),
         size: initial.unwrap_or(1),
         groups: declared,
-        cores: submission.environment.cores.of_all,
+        cores: submission.emulation.cores,
         churn: file,
         churn_seed: expanded.as_ref().and_then(ExpandedChurn::seed),
         faults,
@@ -118,7 +113,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         list_type: submission.list_type,
         list_size: Some(submission.list_size).filter(|&size| size > 0),
         seed: submission.seed,
-        seeding: SeedingArgs { chosen: Some(seed.seeding) },
+        seeding: Default::default(),
         time_limit: Duration::try_from_secs_f64(submission.max_time).ok(),
         check_time: check_time(&submission),
         max_memory_bytes: Some(submission.limits.max_memory_bytes),
@@ -132,7 +127,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         topology,
         topology_of_latency: None,
         topology_places: submission.topology_places,
-        queues: submission.environment.queues.into(),
+        queues: submission.emulation.queues().into(),
     };
     let submitter = Submitter::Submit(Box::new(task.clone()));
     let mut spec = TestbedSpec::new(common, Testbed { machines: String::new(), real, submitter });
@@ -140,8 +135,8 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
     Ok(JobRequest { submission, native, scenario, spec })
 }
 
-/// Checks churn, so that an error names its line, and writes the nodes of `-n` into a script. Controllers of all releases, and
-/// jobs that they have stored, take the nodes from the churn alone.
+/// Checks churn, so that an error names its line, and writes the nodes of `-n` into a script. The controller takes the
+/// nodes from the churn alone.
 fn complete_churn(
     file: &Path,
     text: String,
@@ -151,11 +146,7 @@ fn complete_churn(
     seed: Seed,
 ) -> Result<(String, ExpandedChurn), Failure> {
     let script = Script::parse_for_job(&text).unwrap_or_default();
-    let settings = ExpandOptions {
-        seed: script.seed.or(Some(seed.number)),
-        seeding: seed.seeding,
-        ..ExpandOptions::default()
-    };
+    let settings = ExpandOptions { seed: script.seed.or(Some(seed.number)), ..ExpandOptions::default() };
     let expanded = interpret(&text, initial, groups, sites, &settings);
     let expanded = expanded.map_err(|error| Failure::Source { path: file.to_owned(), error })?;
     warn(file, &expanded.warnings);
@@ -237,7 +228,7 @@ mod tests {
         );
         assert_eq!((submission.name.as_str(), submission.filters.labels), ("ring", vec!["gpu".to_owned()]));
         assert_eq!(
-            (submission.environment.variables["A"].as_str(), submission.environment.variables["B"].as_str()),
+            (submission.environment["A"].as_str(), submission.environment["B"].as_str()),
             ("1,2", "3")
         );
         assert_eq!(
@@ -260,7 +251,7 @@ mod tests {
         let job = collect_options(&task, source).unwrap().submission;
         assert_eq!((job.strict, job.etcd, job.private), (false, false, Some(false)));
         assert!(job.filters.labels.is_empty() && job.topology.is_some());
-        assert_eq!(Vec::from_iter(job.environment.variables.keys()), ["A", "B"]);
+        assert_eq!(Vec::from_iter(job.environment.keys()), ["A", "B"]);
     }
 
     #[test]

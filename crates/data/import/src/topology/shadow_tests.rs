@@ -24,7 +24,6 @@ fn submitted(text: &str) -> (Topology, String) {
 fn nodes_give_each_host_its_bandwidth_and_self_loops_connect_hosts() {
     let (topology, warnings) = submitted(&single(HOST, r#"latency "50 ms" jitter "0 ms" packet_loss 0.01"#));
     assert_eq!((topology.host_bandwidth(0), warnings.as_str()), ([Some(18_000_000), Some(140_000_000)], ""));
-    assert!(topology.needs_modelnet_extensions());
     let path = PathTable::new(topology.into()).between(0, 0);
     assert_eq!((path.latency, path.loss), (ms(50), 0.01));
 }

@@ -227,7 +227,7 @@ fn arrows_without_a_meaning_are_ignored_with_a_warning() {
             warnings.len() == 1 && warnings[0].contains("every edge is used in both directions"),
             "{warnings:?}"
         );
-        assert!(!parse(&directed(edges)).unwrap().needs_modelnet_extensions());
+        assert!(!parse(&directed(edges)).unwrap().to_text().contains("oneway"));
     }
 }
 

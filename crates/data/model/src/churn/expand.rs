@@ -18,7 +18,7 @@ use crate::script::{
     ChurnAction, ChurnRate, ChurnRule, LeaveMode, NodeAmount, RuleTime, Script, SessionModel, SourceError,
     SourceSpan, seconds_text,
 };
-use crate::seed::Seeding;
+use crate::seed::{Purpose, Seeding, SplitMix64};
 
 /// Percentage of joining nodes that are new, where the script sets none.
 const DEFAULT_REPLACEMENT_PERCENT: f64 = 20.0;
@@ -56,6 +56,8 @@ pub struct ExpandOptions {
     pub allow_creation: bool,
     /// Shortest session of a node.
     pub min_online: Duration,
+    /// Replaces the seed's random numbers, to repeat the churn of a stored job.
+    pub numbers: Option<SplitMix64>,
 }
 
 /// The result of [`expand()`].
@@ -106,7 +108,7 @@ pub(super) fn expand_population(
             min_online: options.min_online,
             is_group,
         },
-        options.seeding.seed(seed),
+        options.numbers.clone().unwrap_or_else(|| options.seeding.seed(seed).stream(Purpose::Churn)),
     );
     let mut run = Expander {
         options,

@@ -10,7 +10,7 @@ pub(super) use sessions::SessionPeriod;
 
 use super::NodeSession;
 use crate::script::LeaveMode;
-use crate::seed::{Purpose, Seed, SplitMix64};
+use crate::seed::SplitMix64;
 
 /// Bounds of joining and leaving.
 #[derive(Debug, Clone)]
@@ -59,14 +59,8 @@ pub(super) struct Population {
 
 impl Population {
     /// Starts with no nodes.
-    pub fn new(rules: PopulationRules, seed: Seed) -> Population {
-        Population {
-            rules,
-            numbers: seed.stream(Purpose::Churn),
-            nodes: Vec::new(),
-            live: Pool::default(),
-            offline: Pool::default(),
-        }
+    pub fn new(rules: PopulationRules, numbers: SplitMix64) -> Population {
+        Population { rules, numbers, nodes: Vec::new(), live: Pool::default(), offline: Pool::default() }
     }
 
     /// Number of live nodes.

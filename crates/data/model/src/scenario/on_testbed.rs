@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use super::{Due, FaultEvent, FaultPlan, Order, Scenario, ScenarioConfig};
 use crate::churn::ChurnSchedule;
-use crate::environment::Environment;
 use crate::faults::Fault;
 use crate::groups::Groups;
 use crate::script::{FaultRule, Script, SourceError};
@@ -52,18 +51,6 @@ impl TestbedFaults {
                  nodes, their group or their site instead",
             )),
             None => Ok(()),
-        }
-    }
-
-    /// Tells the controller and the splayds what these faults need.
-    pub fn add_needs(&self, environment: &mut Environment) {
-        for rule in &self.0.faults {
-            let fault = match &rule.fault {
-                Fault::OfKind(inner, _) => &**inner,
-                other => other,
-            };
-            environment.has_link_faults |= matches!(fault, Fault::Access(..) | Fault::BurstyLoss(..));
-            environment.has_own_links |= matches!(fault, Fault::Access(..));
         }
     }
 

@@ -100,45 +100,6 @@ impl Script {
         self.groups.splice(..0, added);
         self.check_names()
     }
-
-    /// Gives each group a name that the controllers and splayds of all releases can parse.
-    pub fn simplify_names(&mut self) {
-        let is_simple = |name: &str| {
-            is_bare(name) && name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
-        };
-        for index in 0..self.groups.len() {
-            let old = self.groups[index].name.clone();
-            if is_simple(&old) {
-                continue;
-            }
-            let mut new = format!("nodes_{index}");
-            while self.groups.iter().any(|group| group.name == new) {
-                new.push('_');
-            }
-            let rename = |set: &NodeSelector| renamed(set, &old, &new);
-            for group in &mut self.groups {
-                group.nodes = rename(&group.nodes);
-            }
-            for rule in &mut self.faults {
-                let Ok(fault) = rule.fault.try_map(|set| Ok::<_, std::convert::Infallible>(rename(set)));
-                rule.fault = fault;
-            }
-            self.groups[index].name = new;
-        }
-    }
-}
-
-fn renamed(set: &NodeSelector, old: &str, new: &str) -> NodeSelector {
-    match set {
-        NodeSelector::Named(name) if name == old => NodeSelector::Named(new.to_owned()),
-        NodeSelector::Random(amount, Some(name)) if name == old => {
-            NodeSelector::Random(*amount, Some(new.to_owned()))
-        }
-        NodeSelector::Where(nodes, code) => {
-            NodeSelector::Where(Box::new(renamed(nodes, old, new)), code.clone())
-        }
-        other => other.clone(),
-    }
 }
 
 /// Rejects `rest` and `all` in a rule if the job also has a group of that name, and the two would select different nodes.
@@ -181,12 +142,8 @@ mod tests {
             let text = format!(
                 "group {spelled} = {{1}}\nat 1s crash 1 of {spelled} where `#t > 0`\nat 2s pause {spelled}\n"
             );
-            let mut script = Script::parse(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
+            let script = Script::parse(&text).unwrap_or_else(|error| panic!("{text}: {error}"));
             assert_eq!((&script.groups[0].name[..], script.to_string()), (name, text));
-            script.simplify_names();
-            let simple =
-                "group nodes_0 = {1}\nat 1s crash 1 of nodes_0 where `#t > 0`\nat 2s pause nodes_0\n";
-            assert_eq!(script.to_string(), simple);
         }
     }
 }

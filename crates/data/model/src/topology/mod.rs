@@ -324,24 +324,12 @@ impl Topology {
         Ok(Topology::Graph(graph))
     }
 
-    /// Writes the topology without its names. Every release reads the text in the same way, unless the topology
-    /// [needs ModelNet extensions](Topology::needs_modelnet_extensions).
+    /// Writes the topology without its names.
     pub fn to_text(&self) -> String {
         match self {
             Topology::Graph(graph) => graph.to_modelnet(),
             Topology::Matrix(matrix) => matrix.to_csv(),
         }
-    }
-
-    /// Whether [`Topology::to_text`] writes attributes that releases up to 0.4.0 silently ignore: one-way links,
-    /// host bandwidths, loss within a site, or Shadow's rule for ties.
-    pub fn needs_modelnet_extensions(&self) -> bool {
-        let Topology::Graph(graph) = self else { return false };
-        let is_extended =
-            |site: &SiteProperties| site.loss_within > 0.0 || site.host_bandwidth_bps != [None; 2];
-        !graph.one_way.is_empty()
-            || graph.tie_break != TieBreak::FewestLinks
-            || graph.properties.values().any(is_extended)
     }
 
     /// The name of a site in its file: that of its vertex, or its number from 1.

@@ -3,13 +3,15 @@
 //! Usually these are the topology's own sites. But the shape `regions` has a site for each node, whose name says nothing about
 //! where the node is, so there the region takes its place.
 
-use std::fmt;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::{Generator, REGIONS, Role, Shape, Topology};
 use crate::sites::Sites;
 
 /// What the sites of a topology are called, in a form that stays short for generated ones.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
 pub enum SiteNames {
     Regions,
     /// Each name is this prefix and the site's number.
@@ -29,29 +31,6 @@ impl SiteNames {
         match ["", "p"].into_iter().find(is_prefix) {
             Some(prefix) => SiteNames::Numbered(prefix.to_owned()),
             None => SiteNames::Listed(names().collect()),
-        }
-    }
-
-    /// Reads what `Display` has written.
-    pub fn parse(text: &str) -> SiteNames {
-        let unescape = |name: &str| name.replace("%2C", ",").replace("%25", "%");
-        match text.strip_prefix("names=") {
-            Some(names) => SiteNames::Listed(names.split(',').map(unescape).collect()),
-            None if text == "regions" => SiteNames::Regions,
-            None => SiteNames::Numbered(text.strip_prefix("prefix=").unwrap_or_default().to_owned()),
-        }
-    }
-}
-
-impl fmt::Display for SiteNames {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SiteNames::Regions => f.write_str("regions"),
-            SiteNames::Numbered(prefix) => write!(f, "prefix={prefix}"),
-            SiteNames::Listed(names) => {
-                let escaped = names.iter().map(|name| name.replace('%', "%25").replace(',', "%2C"));
-                write!(f, "names={}", escaped.collect::<Vec<_>>().join(","))
-            }
         }
     }
 }
@@ -105,9 +84,9 @@ mod tests {
             ("a.csv", matrix(&[]), ["1", "2", "3"]),
             ("b.csv", matrix(&["Paris, TX", "100%2C", "regions"]), ["Paris, TX", "100%2C", "regions"]),
         ] {
-            let names = SiteNames::of(&topology, source).to_string();
+            let names = SiteNames::of(&topology, source);
             let sent = Topology::parse(&topology.to_text()).unwrap();
-            let sites = Sites::new(SiteNames::parse(&names), &sent, &[0, 1, 2]);
+            let sites = Sites::new(names, &sent, &[0, 1, 2]);
             assert_eq!([1, 2, 3].map(|position| sites.of(position).unwrap()), expected);
         }
     }

@@ -1,16 +1,18 @@
 //! The site of each node, for all engines. Pure.
 
 use std::collections::BTreeMap;
-use std::fmt;
-use std::str::FromStr;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 use super::Topology;
 use crate::access::Access;
 use crate::groups::Groups;
 use crate::seed::{Purpose, Seed};
 
-/// The sites of the groups that have their own, numbered from 0. Their text is `replicas=0+3,clients=2`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// The sites of the groups that have their own, numbered from 0.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(transparent)]
 pub struct Pins(BTreeMap<String, Vec<u32>>);
 
 impl Pins {
@@ -26,8 +28,15 @@ impl Pins {
 
     /// Fails unless a topology with this number of sites has all of these.
     pub fn check(&self, sites: usize) -> Result<(), String> {
-        if self.0.values().flatten().any(|site| *site as usize >= sites) {
-            return Err(format!("the pins `{self}` name a site that the topology doesn't have"));
+        for (group, own) in &self.0 {
+            if own.is_empty() {
+                return Err(format!("the pins of the group `{group}` name no site"));
+            }
+            if own.iter().any(|site| *site as usize >= sites) {
+                return Err(format!(
+                    "the pins of the group `{group}` name a site that the topology doesn't have"
+                ));
+            }
         }
         Ok(())
     }
@@ -46,25 +55,9 @@ impl Pins {
     }
 }
 
-impl FromStr for Pins {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Pins, String> {
-        let pin = |word: &str| {
-            let (name, numbers) = word.split_once('=')?;
-            Some((name.to_owned(), numbers.split('+').map(|site| site.parse().ok()).collect::<Option<_>>()?))
-        };
-        let pins = text.split_terminator(',').map(pin).collect::<Option<_>>();
-        pins.map(Pins).ok_or_else(|| format!("`{text}` is not a list of pins such as replicas=0+3,clients=2"))
-    }
-}
-
-impl fmt::Display for Pins {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let word = |(name, sites): (&String, &Vec<u32>)| {
-            format!("{name}={}", sites.iter().map(u32::to_string).collect::<Vec<_>>().join("+"))
-        };
-        f.write_str(&self.0.iter().map(word).collect::<Vec<_>>().join(","))
+impl FromIterator<(String, Vec<u32>)> for Pins {
+    fn from_iter<I: IntoIterator<Item = (String, Vec<u32>)>>(pins: I) -> Pins {
+        Pins(pins.into_iter().collect())
     }
 }
 

@@ -165,7 +165,7 @@ pub struct CreatedJoinToken {
 /// An entry of the audit log: `GET /audit?limit=N` (admin).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AuditEntry {
-    /// Identifier. Absent in release 0.1.0.
+    /// Identifier.
     #[serde(default)]
     pub id: String,
     /// Time of the action.

@@ -159,7 +159,7 @@ pub struct Job {
     pub files: Vec<FileInfo>,
     /// Instances that have seats, by position.
     pub members: Vec<Instance>,
-    /// The releases of the splayds that have started its instances. Controllers up to release 0.7.0 didn't record them.
+    /// The release that ran its instances. A stored job can have none, or several.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub releases: Vec<String>,
     /// Messages by kind, summed over the instances that have ended.
@@ -176,9 +176,9 @@ pub struct Job {
     pub checks: Vec<JobCheck>,
     /// Log statistics.
     pub logs: LogsInfo,
-    /// Result files that are not stored. Controllers up to release 0.2.0 do not send it.
+    /// Result files that are not stored.
     #[serde(default)]
-    pub missing_results: Option<MissingResults>,
+    pub missing_results: MissingResults,
     /// Time at which the cleanup removed logs and results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_at: Option<f64>,
@@ -285,7 +285,7 @@ pub struct Spread {
     pub min_ms: f64,
     /// 50th percentile in milliseconds. This is always an observed value.
     pub p50_ms: f64,
-    /// Median in milliseconds. Absent in release 0.1.0.
+    /// Median in milliseconds.
     #[serde(default)]
     pub median_ms: Option<f64>,
     /// 99th percentile in milliseconds.

@@ -56,7 +56,7 @@ pub enum JobEventKind {
         /// Resources that it used since its start, if they are known.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         usage: Option<UsageTotals>,
-        /// Absent if the splayd runs release 0.4.0 or earlier, or hasn't reported the exit.
+        /// Absent if the splayd hasn't reported how the instance exited.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         own_end: Option<OwnEnd>,
     },
@@ -117,6 +117,9 @@ pub struct LogLine {
     pub kind: String,
     /// The text; bytes that are not UTF-8 are replaced.
     pub text: String,
+    /// The line is the text of a sample. Only `/logs/follow` marks these.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_sample: bool,
 }
 
 /// A result file: `GET /jobs/ID/results`; its bytes: `GET /jobs/ID/results/POSITION/PATH`.

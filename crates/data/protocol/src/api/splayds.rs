@@ -183,13 +183,8 @@ pub struct Health {
     pub splayds_online: u32,
     /// Jobs that have not ended.
     pub jobs_active: u32,
-    /// Maximum total size of a job's files, or of a native library. Absent in release 0.1.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub max_upload_bytes: Option<u64>,
-    /// Maximum number of files per job. Absent in earlier releases.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub max_upload_files: Option<u32>,
-    /// Its splayds can emulate access links, NAT and one-way links. Absent up to release 0.4.0.
-    #[serde(default)]
-    pub emulates_access: bool,
+    /// Maximum total size of a job's files, or of a native library.
+    pub max_upload_bytes: u64,
+    /// Maximum number of files per job.
+    pub max_upload_files: u32,
 }

@@ -1,14 +1,16 @@
 //! Messages from the controller to a splayd.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
 use super::LinkLoads;
-use splay_model::environment::Environment;
-use splay_model::seed::Seeding;
 use splay_model::{Limits, ListType, Node};
+
+use crate::submission::Emulation;
 
 /// A message to a splayd.
 #[allow(clippy::large_enum_variant)] // one is in memory at a time
@@ -80,6 +82,9 @@ pub struct Challenge {
     pub version: u32,
     /// 32 random bytes that the splayd signs with its key: see [`super::signed_text`].
     pub nonce: ByteBuf,
+    /// The controller's [release](crate::release). One that names none is too old for this splayd.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
 }
 
 /// The session is open.
@@ -93,14 +98,13 @@ pub struct Welcome {
     pub time_us: u64,
     /// Present settings.
     pub settings: Settings,
-    /// 1: the controller stores [`super::Event::Counters`]. That of release 0.1.0 does not know it.
+    /// These three are always 1. Without them, a splayd that is waiting for its upgrade would stop reporting its jobs'
+    /// counters, views and usage.
     #[serde(default)]
     pub counters: u8,
-    /// 1: the controller stores [`super::Event::Views`].
     #[serde(default)]
     pub views: u8,
-    /// 1: the controller knows [`super::ToController::Usage`].
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default)]
     pub usage: u8,
 }
 
@@ -127,7 +131,7 @@ pub enum RefusedCode {
     Replaced,
     /// The splayd violated the protocol.
     Protocol,
-    /// The controller is shutting down or overloaded; the splayd tries again.
+    /// The controller is shutting down or overloaded, or one of the two needs an upgrade; the splayd tries again.
     Busy,
 }
 
@@ -169,16 +173,15 @@ pub struct JobOrder {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub arguments: Vec<String>,
     /// `job.env` in Lua.
-    #[serde(default, skip_serializing_if = "Environment::is_empty")]
-    pub environment: Environment,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub environment: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Emulation::is_default")]
+    pub emulation: Emulation,
     /// Limits of each instance.
     pub limits: Limits,
     /// Seed of the job, from which each instance's seed is derived ([`splay_model::seed::Seed::of_instance`]). It is
     /// text because bencode's numbers are signed.
     pub seed: String,
-    /// Version of that derivation. Needs [`super::SplaydInfo::seeding`].
-    #[serde(default = "Seeding::unnamed", skip_serializing_if = "Seeding::is_unnamed")]
-    pub seeding: Seeding,
     /// Time limit of the job on this splayd, which holds without a session too.
     pub max_seconds: u64,
     /// Time for `job.on_stop` hooks when a churn step lets an instance leave.
@@ -188,7 +191,7 @@ pub struct JobOrder {
     /// the job ends here when the controller stops or forgets it.
     #[serde(default)]
     pub churn: u8,
-    /// 1: the job has the faults in [`crate::submission::FAULTS_FILE`]. Needs [`super::SplaydInfo::faults`].
+    /// 1: the job has the faults in [`crate::submission::FAULTS_FILE`].
     #[serde(default, skip_serializing_if = "is_zero")]
     pub faults: u8,
     /// Emulated network between the instances.
@@ -197,10 +200,9 @@ pub struct JobOrder {
     /// Access to the job's key store, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd: Option<EtcdAccess>,
-    /// Secret by which the instances recognise each other. Older controllers send none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key: Option<JobKey>,
-    /// 1: only the job's own instances reach it. Needs [`super::SplaydInfo::proofs`].
+    /// Secret by which the instances recognise each other.
+    pub key: JobKey,
+    /// 1: only the job's own instances reach it.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub private: u8,
 }
@@ -300,12 +302,6 @@ pub struct JobNodes {
     pub list_type: ListType,
     /// Greatest length of a node list; 0: all nodes.
     pub list_size: u32,
-    /// 1: some nodes run on splayds without [`super::SplaydInfo::proofs`], so a call without a proof can be the job's own.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub unproven: u8,
-    /// 1: some nodes run on splayds of release 0.5.0 or earlier, which can only receive a layer's message as one datagram.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub whole: u8,
 }
 
 /// The live nodes of a job. Each message has all of them and replaces the one before.

@@ -1,4 +1,7 @@
 //! Messages from a splayd to the controller.
+//!
+//! Reports are also stored data: a splayd delivers the spool that it finds, whichever release wrote it. So a new field needs a
+//! default.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +33,7 @@ pub enum ToController {
     /// no number: only the last one counts. The answer is [`super::ToSplayd::Links`] if other splayds use the
     /// same links.
     Links(LinkLoads),
-    /// Usage of running instances, if [`super::Welcome::usage`] asks for it. It has no number: only the last one counts.
+    /// Usage of running instances. It has no number: only the last one counts.
     Usage(JobUsage),
     /// Last message of an ephemeral splayd.
     Leave(Leave),
@@ -96,7 +99,7 @@ pub struct SplaydInfo {
     /// Address of its instances; empty: the address that the controller sees.
     #[serde(default)]
     pub address: String,
-    /// Version of splayd.
+    /// Its [release](crate::release).
     pub version: String,
     /// `linux`.
     pub os: String,
@@ -122,37 +125,9 @@ pub struct SplaydInfo {
     /// Confinement that the machine does not support, one text each.
     #[serde(default)]
     pub degraded: Vec<String>,
-    /// 1: its instances send and check proofs of [`super::JobOrder::key`], and it hosts private jobs.
-    #[serde(default)]
-    pub proofs: u8,
-    /// The latest [`super::JobOrder::seeding`] that it knows; 0: it ignores the field.
-    #[serde(default)]
-    pub seeding: u8,
-    /// 1: it emulates what [`splay_model::access::ACCESS_VARIABLE`] stands for. 2: it also follows
-    /// [`splay_model::environment::Environment::has_own_links`] and the settings of queues.
-    #[serde(default, skip_serializing_if = "super::orders::is_zero")]
-    pub access: u8,
-    /// 1: it applies [`super::JobOrder::faults`]. 2: also bursty loss and the rates of access links.
-    #[serde(default, skip_serializing_if = "super::orders::is_zero")]
-    pub faults: u8,
-    /// 1: its instances have the [cores](splay_model::processor::Cores) that a job gives them.
-    #[serde(default, skip_serializing_if = "super::orders::is_zero")]
-    pub cores: u8,
-    /// 1: it can give more seats to a job with churn that it's already running.
-    #[serde(default, skip_serializing_if = "super::orders::is_zero")]
-    pub more_seats: u8,
     /// 1: it never returns after its end. The controller then forgets it, and gives its join token the use back.
     #[serde(default, skip_serializing_if = "super::orders::is_zero")]
     pub ephemeral: u8,
-}
-
-impl SplaydInfo {
-    /// Whether it has release 0.5 or an earlier one, whose layers can't send or receive a message in parts.
-    pub fn predates_transfers(&self) -> bool {
-        let minor =
-            self.version.strip_prefix("0.").and_then(|rest| rest.split('.').next()?.parse::<u32>().ok());
-        minor.is_some_and(|minor| minor <= 5)
-    }
 }
 
 /// A job on a splayd.
@@ -218,10 +193,9 @@ pub enum Event {
     LogsDropped(LogsDropped),
     /// A part of a file below an instance's `results/`.
     Result(ResultPart),
-    /// The work of the job's instances in the last seconds, if [`super::Welcome::counters`] asks for it.
+    /// The work of the job's instances in the last seconds.
     Counters(Counters),
-    /// Views of instances, when they end and after [`super::ToSplayd::Look`], if
-    /// [`super::Welcome::views`] asks for them.
+    /// Views of instances, when they end and after [`super::ToSplayd::Look`].
     Views(Views),
     /// The splayd has sent everything about the job.
     Done(JobReady),
@@ -322,7 +296,7 @@ pub struct InstanceEnded {
     /// the time of the report.
     #[serde(default)]
     pub acted_us: u64,
-    /// Splayds up to release 0.4.0 do not send it.
+    /// Stored reports can lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own_end: Option<OwnEnd>,
 }
@@ -383,10 +357,10 @@ pub struct UsageTotals {
     pub calls_served: u64,
     /// Threads that died of an uncaught error.
     pub thread_errors: u64,
-    /// Messages sent. Splayds before release 0.7.0 don't report this.
+    /// Messages sent. Stored jobs can lack this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent_messages: Option<u64>,
-    /// Bytes sent, with their packets' headers. Splayds before release 0.7.0 don't report this.
+    /// Bytes sent, with their packets' headers. Stored jobs can lack this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wire_bytes: Option<u64>,
 }

@@ -35,8 +35,8 @@ const MIN_EPHEMERAL_PORTS: usize = 1024;
 /// Settings of a [`Perimeter`].
 #[derive(Clone)]
 pub struct PerimeterConfig {
-    /// Secret of the job. Older controllers give none; every caller then counts as a member.
-    pub key: Option<String>,
+    /// Secret of the job.
+    pub key: String,
     /// Only members reach the job.
     pub is_private: bool,
     /// Consecutive ports of each node.
@@ -49,13 +49,12 @@ pub struct PerimeterConfig {
 
 /// See the module.
 pub struct Perimeter {
-    key: Option<Hmac<Sha256>>,
+    key: Hmac<Sha256>,
     is_private: bool,
     ports_per_node: u16,
     machine_ports: RangeInclusive<u16>,
     ephemeral_ports: Option<RangeInclusive<u16>>,
     members: RwLock<Members>,
-    keeps_datagrams_whole: AtomicBool,
     has_seen_changed_port: AtomicBool,
 }
 
@@ -77,8 +76,6 @@ struct Members {
     own_ports: BTreeSet<u16>,
     /// Addresses of the own hosts that this machine does not have.
     translated: Vec<IpAddr>,
-    /// Some members send no proofs.
-    has_unproven: bool,
 }
 
 impl Members {
@@ -135,24 +132,20 @@ pub fn is_elsewhere(address: &IpAddr) -> bool {
 impl Perimeter {
     /// Makes a perimeter without nodes.
     pub fn new(config: PerimeterConfig) -> Perimeter {
-        let keyed =
-            |key: &String| Hmac::new_from_slice(key.as_bytes()).expect("keys of any length are allowed");
         Perimeter {
-            key: config.key.as_ref().map(keyed),
+            key: Hmac::new_from_slice(config.key.as_bytes()).expect("keys of any length are allowed"),
             is_private: config.is_private,
             ports_per_node: config.ports_per_node.max(1),
             ephemeral_ports: replace_ephemeral(&config),
             machine_ports: config.machine_ports,
             members: RwLock::default(),
-            keeps_datagrams_whole: AtomicBool::new(false),
             has_seen_changed_port: AtomicBool::new(false),
         }
     }
 
-    /// Takes a new node list; `own` are the nodes on this machine. `has_unproven`: some nodes run on splayds that send no
-    /// proofs. Blocks while it looks up the names of new hosts.
-    pub fn set_nodes(&self, nodes: &[Node], own: &[&Node], has_unproven: bool) {
-        let mut members = Members { has_unproven, ..self.members().clone() };
+    /// Takes a new node list; `own` are the nodes on this machine. Blocks while it looks up the names of new hosts.
+    pub fn set_nodes(&self, nodes: &[Node], own: &[&Node]) {
+        let mut members = self.members().clone();
         for node in nodes {
             let host: Arc<str> = node.ip.as_str().into();
             for address in members.addresses.entry(host.clone()).or_insert_with(|| resolve(&host)).iter() {
@@ -216,12 +209,12 @@ impl Perimeter {
         members.addresses.get(host).into_iter().flatten().any(|address| members.translated.contains(address))
     }
 
-    fn mac(&self, host: &str, port: u16) -> Option<Hmac<Sha256>> {
-        Some(self.key.clone()?.chain_update(port.to_be_bytes()).chain_update(host))
+    fn mac(&self, host: &str, port: u16) -> Hmac<Sha256> {
+        self.key.clone().chain_update(port.to_be_bytes()).chain_update(host)
     }
 
     fn proof(&self, host: &str, port: u16) -> Option<Proof> {
-        self.mac(host, port)?.finalize().into_bytes().first_chunk().copied()
+        self.mac(host, port).finalize().into_bytes().first_chunk().copied()
     }
 
     /// Returns the host of the node that has a port.
@@ -247,9 +240,7 @@ impl Perimeter {
 
     /// Whether `proof` is that of a member for a port of this machine. The time does not depend on its bytes.
     pub fn is_proof(&self, proof: &[u8], port: u16) -> bool {
-        let is_for = |host: &Arc<str>| {
-            self.mac(host, port).is_some_and(|mac| mac.verify_truncated_left(proof).is_ok())
-        };
+        let is_for = |host: &Arc<str>| self.mac(host, port).verify_truncated_left(proof).is_ok();
         proof.len() == PROOF_BYTES && self.members().own_hosts.iter().any(is_for)
     }
 
@@ -276,20 +267,6 @@ impl Perimeter {
              replies can be lost; use stateless NAT for the UDP traffic of splayd's `ports`",
         )
     }
-
-    /// Whether some members can't put a layer's message together from parts.
-    pub fn keeps_datagrams_whole(&self) -> bool {
-        self.keeps_datagrams_whole.load(Ordering::Relaxed)
-    }
-
-    pub fn keep_datagrams_whole(&self, is_needed: bool) {
-        self.keeps_datagrams_whole.store(is_needed, Ordering::Relaxed);
-    }
-
-    /// Whether a caller without a proof can be a member.
-    pub fn has_unproven_members(&self) -> bool {
-        !self.is_private && (self.key.is_none() || self.members().has_unproven)
-    }
 }
 
 #[cfg(test)]
@@ -298,7 +275,7 @@ mod tests {
 
     fn config(key: &str) -> PerimeterConfig {
         PerimeterConfig {
-            key: Some(key.to_owned()),
+            key: key.to_owned(),
             is_private: false,
             ports_per_node: 2,
             machine_ports: 22000..=32000,
@@ -310,7 +287,7 @@ mod tests {
     fn perimeter(key: &str, own: usize) -> Perimeter {
         let nodes = ["192.0.2.1", "192.0.2.2"].map(|ip| Node { ip: ip.to_owned(), port: 22010 });
         let perimeter = Perimeter::new(config(key));
-        perimeter.set_nodes(&nodes, &[&nodes[own]], false);
+        perimeter.set_nodes(&nodes, &[&nodes[own]]);
         perimeter
     }
 
@@ -352,8 +329,8 @@ mod tests {
     fn a_machine_that_gets_another_address_accepts_the_proofs_for_both() {
         let (here, there) = (perimeter("key", 0), perimeter("key", 1));
         let nodes = ["192.0.2.1", "192.0.2.9"].map(|ip| Node { ip: ip.to_owned(), port: 22010 });
-        here.set_nodes(&nodes, &[&nodes[0]], false);
-        there.set_nodes(&nodes, &[&nodes[1]], false);
+        here.set_nodes(&nodes, &[&nodes[0]]);
+        there.set_nodes(&nodes, &[&nodes[1]]);
         for to in ["192.0.2.2:22010", "192.0.2.9:22010"] {
             assert!(there.is_proof(&here.proof_for_node(to.parse().unwrap()).unwrap(), 22010), "{to}");
         }

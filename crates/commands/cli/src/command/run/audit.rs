@@ -9,6 +9,7 @@ use splay_common::failure::Failure;
 use splay_engines::input::scenario::Scenario;
 use splay_import::churn::expand_schedule;
 use splay_model::departure::{DepartureKind, Severity};
+use splay_model::seed::Seed;
 use splay_protocol::api::Submitted;
 use splay_protocol::submission::Submission;
 use splay_report::event::{Event, EventKind};
@@ -35,7 +36,7 @@ pub fn audit_job(
         url: client.url().to_owned(),
         message: format!("the job's seed isn't a number: {}", submitted.seed),
     })?;
-    let seed = submission.seeding.unwrap_or_default().seed(number);
+    let seed = Seed::new(number);
     let churn = submission.churn.as_deref();
     let schedule = churn.map(|text| expand_schedule(text, seed)).transpose().map_err(Failure::Usage)?;
     let audit = scenario.audit_of_job(submission, job.instances, schedule.clone(), seed)?;

@@ -14,8 +14,6 @@ use splay_reporters::conditions::departure_of_note;
 use splay_reporters::job_checks::check_report;
 use splay_reporters::run_state::{JobOutcome, first_line};
 
-use super::untyped;
-
 pub struct Translator {
     /// Start of the job, in seconds since 1970.
     start: f64,
@@ -51,10 +49,7 @@ impl Translator {
             }
             JobEventKind::InstanceEnded { position, ending, detail, step, late_ms, usage, own_end } => {
                 // The controller itself reports the end of an instance whose splayd is lost.
-                self.outcome.is_untyped |= own_end.is_none() && ending != Ending::Lost;
-                self.outcome.counts_writes |=
-                    usage.is_some_and(|usage| usage.sent_bytes > 0 && usage.wire_bytes.is_none());
-                let own_end = own_end.unwrap_or_else(|| untyped::own_end_of(ending, &detail));
+                let own_end = own_end.unwrap_or(ending.into());
                 let (ending, usage) = (end_reason(own_end, detail), usage_of(usage.unwrap_or_default()));
                 kinds.extend(self.churn_event(position, step, late_ms, false));
                 kinds.push(EventKind::Ended { instance: position, ending, usage });
@@ -109,14 +104,6 @@ impl Translator {
         let JobReport { at_us, position: instance, what } = report;
         let at = self.time(at_us as f64 / 1e6);
         let what = match what {
-            ReportKind::UntypedLine { kind, text } => {
-                self.outcome.is_untyped = true;
-                return self.report(JobReport {
-                    at_us,
-                    position: instance,
-                    what: untyped::report_of(kind, text)?,
-                });
-            }
             ReportKind::Lost { why } => departed(
                 instance,
                 Departure::flaw(Cause::Unknown, why).of_kind(DepartureKind::MissingResults),

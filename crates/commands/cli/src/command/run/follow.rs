@@ -17,12 +17,12 @@ use splay_files::code;
 use splay_import::churn::expand_schedule;
 use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::host::HOSTS_FILE;
-use splay_protocol::api::{Job, JobState, Kill, LogLine, Submit, Submitted};
+use splay_protocol::api::{Job, JobState, Kill, Submit, Submitted};
 use splay_protocol::job_reports::{JobReport, ReportKind};
 use splay_protocol::session::Ending;
 use splay_report::event::{Event, EventKind, StopCause};
 use splay_reporters::RunSink;
-use splay_reporters::conditions::{Conditions, mixed_releases};
+use splay_reporters::conditions::Conditions;
 use splay_reporters::job_checks::end_of;
 use splay_reporters::machines::MAX_CLOCK_ERROR;
 use splay_reporters::results::Results;
@@ -148,14 +148,10 @@ impl FollowedJob<'_> {
                     }
                 }
                 Ok(JobUpdate::Report(report)) => self.publish_report(translator, report),
-                Ok(JobUpdate::Line(LogLine { at_us, position, kind, text, .. })) => {
-                    let what = ReportKind::UntypedLine { kind, text };
-                    self.publish_report(translator, JobReport { at_us, position, what });
-                }
                 Ok(JobUpdate::EventsEnd | JobUpdate::LinesEnd) => open_streams -= 1,
                 Ok(JobUpdate::Failed(failure)) => return Err(failure),
                 Ok(JobUpdate::ControllerLost(why)) => print_status(&format!("{why}; retrying")),
-                Ok(JobUpdate::ControllerBack | JobUpdate::Interrupt) | Err(_) => {}
+                Ok(JobUpdate::Line(_) | JobUpdate::ControllerBack | JobUpdate::Interrupt) | Err(_) => {}
             }
             if Instant::now() >= next_tick {
                 next_tick = Instant::now() + TICK_INTERVAL;
@@ -240,15 +236,9 @@ impl FollowedJob<'_> {
         if self.is_killed {
             return;
         }
-        let send = |grace_time| {
-            let kill = Kill { grace_time, ..Kill::default() };
-            self.client.send_empty("POST", &format!("/jobs/{}/kill", self.id), Some(&kill))
-        };
-        let answer = match send(Some(0.0)) {
-            // Older controllers refuse a grace time. All of them refuse to kill a job that has just ended.
-            Err(failure) if !is_temporary(&failure) => send(None),
-            answer => answer,
-        };
+        let kill = Kill { grace_time: Some(0.0), ..Kill::default() };
+        let answer = self.client.send_empty("POST", &format!("/jobs/{}/kill", self.id), Some(&kill));
+        // The controller refuses to kill a job that has just ended.
         self.is_killed = !answer.is_err_and(|failure| is_temporary(&failure));
     }
 
@@ -275,9 +265,6 @@ impl FollowedJob<'_> {
                 Departure::warning(Cause::Machine, format!("{text}, shortly before the violation"));
             tell(&departure.of_kind(DepartureKind::Disturbance));
             outcome.mishaps.push(text);
-        }
-        if let Some(departure) = mixed_releases(job) {
-            tell(&departure);
         }
         for text in self.conditions.warnings() {
             tell(&Departure::warning(Cause::Machine, text));
@@ -337,13 +324,6 @@ impl FollowedJob<'_> {
             remark("on a testbed, byte counts include 24 bytes of authentication for each call and ping");
         }
         self.add_conditions(&job, &mut outcome, folder)?;
-        if outcome.is_untyped {
-            // Nobody has said which modules were loaded, so the results keep all that were sent.
-            code::confirm(|_| true);
-            remark(
-                "the testbed has a splayd or a controller of an earlier release, so there is no traffic.csv",
-            );
-        }
         outcome.machines.extend(job.members.iter().map(|member| member.splayd_name.clone()));
         let unfinished = self.sink.state().unfinished().len();
         if unfinished > 0 {

@@ -74,10 +74,7 @@ fn refuse_local_options(task: &RunTask) -> Result<(), Failure> {
 }
 
 fn submission(spec: &TestbedSpec, scenario: &Scenario) -> Result<Submission, Failure> {
-    let mut environment = spec.environment();
     let real = &spec.engine.real;
-    environment.queues = real.queues.queues();
-    let topology = run::placed_topology(spec, real)?.map(|placed| placed.submit(&mut environment));
     let schedule = scenario.schedule();
     let events = schedule.as_ref().map(ChurnSchedule::events).unwrap_or_default();
     // A job has one grace time, for leaves and for its end. A local run gives none at its end.
@@ -103,14 +100,15 @@ fn submission(spec: &TestbedSpec, scenario: &Scenario) -> Result<Submission, Fai
         max_time: spec.common.deadline().as_secs_f64().min(defaults.max_time),
         grace_time: if has_leaves { spec.common.grace.as_secs_f64() } else { 0.0 },
         arguments: spec.common.arguments.clone(),
-        environment,
         churn: scenario.churn.as_ref().map(|churn| churn.trace.to_string()),
-        topology,
         topology_places: real.topology_places,
         seed: Some(spec.seed().number),
-        seeding: Some(spec.seed().seeding),
         ..defaults
     };
+    job.add_groups(&spec.groups);
+    job.emulation.cores = spec.common.cores;
+    job.emulation.set_queues(real.queues.queues());
+    job.topology = run::placed_topology(spec, real)?.map(|placed| placed.submit(&mut job.emulation));
     scenario.submit_faults(&mut job, spec.instances, spec.seed())?;
     // A running job gets no more seats, so it reserves those for the instances of a lost machine.
     job.factor = if job.churn.is_some() { 2.0 } else { 1.0 };

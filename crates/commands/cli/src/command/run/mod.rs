@@ -7,7 +7,6 @@ mod files;
 mod follow;
 mod job;
 mod results;
-mod untyped;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

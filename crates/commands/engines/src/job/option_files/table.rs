@@ -87,10 +87,7 @@ mod tests {
         assert_eq!(asked.scheduled_at, Some(4_928_063_400.0));
         assert_eq!((asked.filters.labels.len(), asked.filters.max_load), (2, Some(2.0)));
         assert_eq!(asked.filters.near.map(|near| near.distance), Some(500.0));
-        assert_eq!(
-            (asked.environment.variables["MODE"].as_str(), asked.environment.variables["N"].as_str()),
-            ("fast", "3")
-        );
+        assert_eq!((asked.environment["MODE"].as_str(), asked.environment["N"].as_str()), ("fast", "3"));
     }
 
     #[test]
@@ -99,7 +96,7 @@ mod tests {
             Submission { instances: 12, seed: Some(7), name: "x".into(), ..Submission::default() };
         asked.filters.countries = vec!["ch".into()];
         asked.limits.max_sockets = 5;
-        asked.environment.variables.insert("A".into(), "b=c".into());
+        asked.environment.insert("A".into(), "b=c".into());
         assert_eq!(read(&toml::to_string(&asked).unwrap()).unwrap(), asked);
     }
 

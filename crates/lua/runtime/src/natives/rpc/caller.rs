@@ -37,7 +37,7 @@ impl Origin {
         let Some(perimeter) = perimeter(cx) else { return Origin::Member };
         let port = || cx.driver().local_address(socket).map(|address| address.port());
         let is_proven = proof.is_some_and(|proof| port().is_ok_and(|port| perimeter.is_proof(proof, port)));
-        if is_proven || perimeter.has_unproven_members() { Origin::Member } else { Origin::Outsider }
+        if is_proven { Origin::Member } else { Origin::Outsider }
     }
 
     /// Whether the caller gets no answer at all.
