@@ -95,6 +95,7 @@ mod together;
 mod topology;
 mod trace;
 mod traffic;
+mod upgrade;
 mod upkeep;
 mod valgrind;
 mod vocabulary;
