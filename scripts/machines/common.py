@@ -116,7 +116,7 @@ class Study(unittest.TestCase):
         return {run["id"]: (run["status"], run["recording"], run["figures"]["value"]) for run in runs}
 
     def assert_sweep_is_as_on_one_machine(self, file="sweep.toml"):
-        alone = self.cluster.run(f"splay experiment run {file} --runs alone --format csv 2>/dev/null")
+        alone = self.cluster.run(f"splay experiment run {file} --results alone --format csv 2>/dev/null")
         self.assertEqual(self.cluster.run(f"splay experiment show {file} --format csv 2>/dev/null"), alone)
         self.assertEqual(len(self.stored_runs()), 16)
         self.assertEqual(self.stored_runs(), self.stored_runs("alone"))
@@ -164,7 +164,7 @@ class Machines(Study):
         self.cluster.write(
             "jobs.toml", 'app = "stay.lua"\nengine = "testbed"\nseeds = "1"\ninstances = 3\nfor = "5s"\n'
         )
-        for options in ["--runs attached", "--detach && splay follow"]:
+        for options in ["--results attached", "--detach && splay follow"]:
             self.cluster.write("sweep", f"splay experiment run jobs.toml {self.on} {options}")
             self.cluster.start("sh sweep")
             wait_until(lambda: "".join(self.cluster.leftovers()).count(" jobd ") == 3, "the job")

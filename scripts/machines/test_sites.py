@@ -236,6 +236,6 @@ class Sites(common.Study):
     def test_several_sweeps_share_a_host(self):
         self.cluster.write("few.toml", 'app = "stay.lua"\nengine = "testbed"\ninstances = 2\nfor = "1h"\n')
         self.cluster.start(
-            "sh -c 'for n in 1 2 3; do splay experiment run few.toml --runs r$n --on ssh:node1 & done; wait'"
+            "sh -c 'for n in 1 2 3; do splay experiment run few.toml --results r$n --on ssh:node1 & done; wait'"
         )
         wait_until(lambda: "".join(self.cluster.leftovers()).count(" jobd ") == 3, "three jobs", 60)

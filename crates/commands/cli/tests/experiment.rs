@@ -76,23 +76,23 @@ fn killed_and_divided_runs_are_the_same_table() {
     for _ in 0..2 {
         let before = runs(&workspace, "killed").len();
         let running =
-            workspace.start(&["experiment", "run", "calls.toml", "--runs", "killed", "--jobs", "1"]);
+            workspace.start(&["experiment", "run", "calls.toml", "--results", "killed", "--jobs", "1"]);
         eventually("another run is whole", || runs(&workspace, "killed").len() > before);
         running.signal(Signal::KILL);
         running.wait();
     }
-    let resumed = experiment(&workspace, &["run", "calls.toml", "--runs", "killed"]).ended(0);
+    let resumed = experiment(&workspace, &["run", "calls.toml", "--results", "killed"]).ended(0);
     assert!(!resumed.err.contains(", 12 to do"), "{resumed:#?}");
     assert_eq!((&resumed.out, runs(&workspace, "killed")), (&whole.out, all.clone()));
 
     let part = |part| {
-        drop(experiment(&workspace, &["run", "calls.toml", "--runs", "parts", "--part", part]).ended(0))
+        drop(experiment(&workspace, &["run", "calls.toml", "--results", "parts", "--part", part]).ended(0))
     };
     part("2/3");
     assert_eq!(runs(&workspace, "parts").len(), 4);
     part("1/3");
     part("3/3");
-    let shown = experiment(&workspace, &["show", "calls.toml", "--runs", "parts"]).ended(0);
+    let shown = experiment(&workspace, &["show", "calls.toml", "--results", "parts"]).ended(0);
     assert_eq!((&shown.out, runs(&workspace, "parts")), (&whole.out, all));
     for name in [
         "report.html",
@@ -120,11 +120,11 @@ fn twin_containers_record_the_values_of_one() {
     let twins = [(); 3].map(|()| {
         let mut command = Command::new("unshare");
         command.args(["--map-root-user", "--pid", "--fork", "--mount-proc", env!("CARGO_BIN_EXE_splay")]);
-        command.args(["experiment", "run", "calls.toml", "--runs", "shared", "--part", "1/1"]);
+        command.args(["experiment", "run", "calls.toml", "--results", "shared", "--part", "1/1"]);
         command.current_dir(workspace.path()).spawn().unwrap()
     });
     let statuses = twins.map(|mut twin| twin.wait().unwrap().code());
-    let shown = experiment(&workspace, &["show", "calls.toml", "--runs", "shared"]);
+    let shown = experiment(&workspace, &["show", "calls.toml", "--results", "shared"]);
     assert_eq!((shown.out, statuses), (whole.out, [Some(0); 3]));
 }
 
@@ -138,7 +138,7 @@ fn a_run_belongs_to_one_process() {
             "experiment",
             "run",
             "calls.toml",
-            "--runs",
+            "--results",
             "shared",
             "--part",
             "any",
@@ -149,7 +149,7 @@ fn a_run_belongs_to_one_process() {
     for process in running {
         process.wait().ended(0);
     }
-    let shown = experiment(&workspace, &["show", "calls.toml", "--runs", "shared"]).ended(0);
+    let shown = experiment(&workspace, &["show", "calls.toml", "--results", "shared"]).ended(0);
     assert_eq!((&shown.out, runs(&workspace, "shared")), (&whole.out, runs(&workspace, "runs")));
     let left = std::fs::read_dir(workspace.path().join("shared/experiments/calls/under-way")).unwrap();
     assert_eq!(left.count(), 0);
@@ -276,7 +276,7 @@ fn an_archive_proves_its_results() {
     experiment(&workspace, &["pack", "calls.toml"]).ended(0);
     let elsewhere = Workspace::new();
     std::fs::rename(workspace.path().join("calls.tar.gz"), elsewhere.path().join("calls.tar.gz")).unwrap();
-    let verified = experiment(&elsewhere, &["verify", "calls.tar.gz", "--runs", "4"]).ended(0);
+    let verified = experiment(&elsewhere, &["verify", "calls.tar.gz", "--count", "4"]).ended(0);
     assert!(verified.err.contains("4 of 12 runs repeated: every recording is the same"), "{verified:#?}");
 
     assert!(
@@ -292,12 +292,12 @@ fn an_archive_proves_its_results() {
     let table = elsewhere.read("calls/results/runs.csv");
     let row = table.lines().nth(1).unwrap().split(',').nth(5).unwrap().to_owned();
     elsewhere.write("calls/results/runs.csv", &table.replace(&row, &"0".repeat(32)));
-    let forged = experiment(&elsewhere, &["verify", "calls", "--runs", "12"]).ended(1);
+    let forged = experiment(&elsewhere, &["verify", "calls", "--count", "12"]).ended(1);
     assert!(forged.err.contains("12 of 12 runs repeated: 1 differs"), "{forged:#?}");
     elsewhere.write("calls/results/runs.csv", &table);
     let plot = elsewhere.read("calls/results/plot-1.csv");
     elsewhere.write("calls/results/plot-1.csv", &plot.replace("fixed,3,0.", "fixed,3,0.9"));
-    let drawn = experiment(&elsewhere, &["verify", "calls", "--runs", "1"]).ended(1);
+    let drawn = experiment(&elsewhere, &["verify", "calls", "--count", "1"]).ended(1);
     assert!(drawn.err.contains("results/plot-1.csv does not follow from"), "{drawn:#?}");
     // Another program has other runs.
     elsewhere.write("calls/calls.lua", &PROGRAM.replace("sleep(1)", "sleep(2)"));
@@ -417,7 +417,7 @@ only = { size = 4 }
     // Everything that the file names is in the archive.
     workspace.write("paper.csv", "size,app,total\n1,cheap,100\n");
     experiment(&workspace, &["pack", "cost.toml"]).ended(0);
-    let verified = experiment(&workspace, &["verify", "cost.tar.gz", "--runs", "2"]).ended(0);
+    let verified = experiment(&workspace, &["verify", "cost.tar.gz", "--count", "2"]).ended(0);
     assert!(verified.err.contains("2 of 4 runs repeated: every recording is the same"), "{verified:#?}");
 }
 

@@ -228,22 +228,6 @@ fn a_run_is_the_same_outside_of_its_experiment() {
 }
 
 #[test]
-fn runs_of_the_first_release_verify_in_a_new_archive() {
-    let workspace = workspace("1", EXPERIMENT);
-    run(&workspace);
-    // As release 0.1.0 has stored it.
-    let name = format!("runs/experiments/e/runs/{}/run.json", column(&workspace, "id")[0]);
-    let mut record: serde_json::Value = serde_json::from_str(&workspace.read(&name)).unwrap();
-    record["version"] = "0.1.0".into();
-    record.as_object_mut().unwrap().retain(|key, _| key != "results" && key != "definitions");
-    workspace.write(&name, &record.to_string());
-    experiment(&workspace, &["pack", "e.toml"]).ended(0);
-    assert!(
-        experiment(&workspace, &["verify", "e.tar.gz"]).ended(0).err.contains("every recording is the same")
-    );
-}
-
-#[test]
 fn raw_samples_keep_their_numbers_and_guard_their_keys() {
     let workspace = workspace("-0.1, '=2+2'", "app = 'app.lua'\ninstances = 1");
     run(&workspace);

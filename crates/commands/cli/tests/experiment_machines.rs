@@ -66,27 +66,6 @@ fn timings_from_different_processors_bring_a_warning() {
     assert!(workspace.read("runs/experiments/e/report.html").contains("1 run on Older "));
 }
 
-/// Plans a sweep inside a Slurm allocation of this size.
-fn plan_in_allocation(workspace: &Workspace, nodes: &str, options: &[&str]) -> Outcome {
-    let mut command =
-        workspace.splay(&[&["experiment", "run", "e.toml", "--on=slurm", "--dry-run"], options].concat());
-    command.envs([("SLURM_JOB_ID", "1"), ("SLURM_JOB_NODELIST", "n"), ("SLURM_JOB_NUM_NODES", nodes)]);
-    command.env("PATH", workspace.path());
-    Outcome::of(command).ended(0)
-}
-
-#[test]
-#[ignore = "full tier: runs in real time"]
-fn runs_stored_under_the_text_of_the_option_count_unless_their_size_rules_it_out() {
-    let workspace = measuring("1", "engine = 'testbed'\ninstances = 3\nseeds = '1'");
-    // Release 0.6.0 gave every allocation this name.
-    let stored = inside(&workspace, 1, "SPLAY_MACHINES=slurm splay experiment run e.toml").ended(0);
-    says(&stored, "didn't record which cluster or allocation");
-    says(&plan_in_allocation(&workspace, "1", &[]), "0 runs are missing");
-    says(&plan_in_allocation(&workspace, "1", &["--refresh"]), "1 run is missing");
-    says(&plan_in_allocation(&workspace, "3", &[]), "don't count for slurm nodes=3");
-}
-
 #[test]
 #[ignore = "full tier: runs in real time"]
 fn runs_on_kubernetes_belong_to_their_context() {
@@ -167,22 +146,16 @@ fn a_suspended_run_is_repeated() {
 
 #[test]
 #[ignore = "full tier: runs in real time"]
-fn runs_of_release_0_7_0_count_until_a_new_run_says_what_their_name_stands_for() {
+fn runs_count_only_for_requests_that_resolve_in_the_same_way() {
     let workspace = measuring("1", "engine = 'testbed'\nseeds = '1'");
     let plan = |on: &str, constraint: Option<&str>| {
         let mut command = workspace.splay(&["experiment", "run", "e.toml", "--dry-run", "--on", on]);
         command.env("PATH", workspace.path()).envs(constraint.map(|value| ("SALLOC_CONSTRAINT", value)));
         Outcome::of(command).ended(0)
     };
-    for name in ["slurm nodes=1", "slurm nodes=2 --mail-type=END"] {
-        inside(&workspace, 1, &format!("SPLAY_MACHINES='{name}' splay experiment run e.toml")).ended(0);
-    }
-    let with_mail = plan("slurm:-N 2 --mail-type=END", None);
-    says(&with_mail, "0 runs are missing");
-    assert!(!with_mail.err.contains("warning"), "{with_mail:#?}");
-    for text in ["0 runs are missing", "may not come from slurm nodes=1 -C new"] {
-        says(&plan("slurm:-N 1", Some("new")), text);
-    }
+    inside(&workspace, 1, "SPLAY_MACHINES='slurm nodes=1' splay experiment run e.toml").ended(0);
+    says(&plan("slurm:-N 1 --mail-type=END", None), "0 runs are missing");
+    says(&plan("slurm:-N 1", Some("new")), "don't count for slurm nodes=1 -C new");
 
     for entry in std::fs::read_dir(workspace.path().join("runs/experiments/e/runs")).unwrap() {
         let path = entry.unwrap().path().join("run.json");

@@ -112,7 +112,11 @@ fn runs_without_sessions_count_only_if_no_node_was_down() {
         study.workspace.write("e.toml", &format!("app = 'app.lua'\n{keys}\n{table}"));
         let shown = experiment(&study.workspace, &["show", "e.toml"]).ended(status);
         assert!(
-            if status == 0 { shown.out.contains("0.65") } else { shown.err.contains("--refresh") },
+            if status == 0 {
+                shown.out.contains("0.65")
+            } else {
+                shown.err.contains("when its nodes were up")
+            },
             "{shown:#?}"
         );
     }

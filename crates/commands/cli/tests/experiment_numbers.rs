@@ -75,7 +75,7 @@ fn a_repeated_run_has_the_counts_of_its_archive() {
     let study = Study::with_files(body, "arguments.mode = ['a', 'b']", &files, &["--jobs=1"]).ended(0);
     assert!(!study.file("runs.csv").contains(",-1"), "{}", study.file("runs.csv"));
     Outcome::of(study.workspace.splay(&["experiment", "pack", "e.toml"])).ended(0);
-    Outcome::of(study.workspace.splay(&["experiment", "verify", "e.tar.gz", "--runs=1"])).ended(0);
+    Outcome::of(study.workspace.splay(&["experiment", "verify", "e.tar.gz", "--count=1"])).ended(0);
 }
 
 #[test]

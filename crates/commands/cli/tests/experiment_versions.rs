@@ -1,7 +1,9 @@
 //! An experiment knows which code made each run: files that are edited during a sweep, and runs of other releases.
 //!
-//! Release 0.4.0 made `released/0.4.0/study.tar.gz`: three experiments with their runs, and two archives.
+//! Release 0.4.0 made `released/0.4.0/study.tar.gz`: three experiments with their runs, and two archives. Release 0.8.0 made
+//! `released/0.8.0/sweep.tar.gz`: an experiment that sets `tcp` and `port`, with its runs and its archive.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -140,55 +142,94 @@ fn runs_of_earlier_releases_are_shown_kept_and_packed() {
     ] {
         says(&experiment(workspace, &["clean", file]).ended(0), "splay: deleted 0 runs that");
         says(&experiment(workspace, &["show", file]).ended(0), note);
-        says(&experiment(workspace, &["run", file]).ended(0), " 0 of them missing");
+        says(&experiment(workspace, &["run", file, "--dry-run"]).ended(0), "are kept, but not reused");
         experiment(workspace, &["pack", file, "-o", "new.tar.gz"]).ended(0);
     }
     assert_eq!(column(&earlier, "run.release"), ["0.3.0"; 4]);
     says(&experiment(&study, &["show", "own.toml"]), "--lua-states=separate and others --lua-states=shared");
     says(&experiment(&study, &["show", "real.toml"]), "don't record their machines");
 
-    study.write("real.toml", &(study.read("real.toml") + "seeds = '1-2'\n"));
-    let mut elsewhere = study.splay(&["experiment", "run", "real.toml", "--dry-run"]);
-    elsewhere.env("SPLAY_MACHINES", "lab");
-    says(&Outcome::of(elsewhere).ended(0), "the stored runs on unnamed machines don't count for lab");
-
+    says(&experiment(&study, &["show", "own.toml"]), "release 0.4.0 kept no copy of the program");
+    experiment(&study, &["pack", "own.toml", "-o", "new.tar.gz"]).ended(0);
+    shell(&study, "tar tzf new.tar.gz | grep -q own/weight.lua");
     study.write("weight.lua", "return 4");
-    for file in ["own.toml", "real.toml"] {
-        says(&experiment(&study, &["show", file]).ended(1), "no stored run matches");
+    says(&experiment(&study, &["show", "own.toml"]).ended(1), "no stored run matches");
+}
+
+#[test]
+fn a_sweep_of_another_release_stays_reachable_after_it_is_measured_again() {
+    let workspace = unpacked("0.8.0/sweep.tar.gz");
+    let stored = || {
+        let runs = records(&workspace).into_iter().map(|path| std::fs::read_to_string(path).unwrap());
+        BTreeSet::from_iter(runs)
+    };
+    let shown = |more: &[&str]| {
+        let outcome = experiment(&workspace, &[&["show", "e.toml"], more].concat()).ended(0);
+        (column(&workspace, "run.release"), column(&workspace, "id"), outcome)
+    };
+    let before = stored();
+    let (releases, ids, outcome) = shown(&[]);
+    assert_eq!(releases, ["0.8.0"; 2]);
+    says(&outcome, "release 0.8.0 made 2 of these runs");
+    experiment(&workspace, &["pack", "e.toml", "-o", "new.tar.gz"]).ended(0);
+
+    let file = workspace.read("e.toml");
+    says(&experiment(&workspace, &["run", "e.toml"]).ended(4), "`tcp`");
+    let file = file.replace("tcp = \"ideal\"\n", "").replace("port =", "first_port =");
+    workspace.write("e.toml", &file);
+    // One new run must not be completed with an old one.
+    let again = experiment(&workspace, &["run", "e.toml", "--seeds", "1"]).ended(0);
+    says(&again, "the runs of release 0.8.0 are left out; `show` and `pack` use them with --release 0.8.0");
+    assert_eq!(shown(&[]).0, [env!("CARGO_PKG_VERSION")]);
+    says(&experiment(&workspace, &["clean", "e.toml"]).ended(0), "deleted 0 runs");
+    assert!(stored().is_superset(&before));
+
+    let (_, same_ids, outcome) = shown(&["--release", "0.8.0"]);
+    assert_eq!(same_ids, ids);
+    says(&outcome, "it was measured with --tcp=ideal");
+    experiment(&workspace, &["pack", "e.toml", "--release", "0.8.0", "-o", "new.tar.gz"]).ended(0);
+    shell(
+        &workspace,
+        &format!("tar xzOf new.tar.gz e/results/samples.csv.gz | gzip -d | grep -q {}", ids[1]),
+    );
+    says(&experiment(&workspace, &["show", "e.toml", "--release", "0.7.0"]).ended(1), "with runs: 0.8.0");
+
+    // Other settings, or another program, would give the stored numbers a wrong label.
+    let program = workspace.read("app.lua");
+    for (name, text, original) in [
+        ("e.toml", file.replace("first_port = 21000\n", ""), &file),
+        ("e.toml", format!("latency = '9ms'\n{file}"), &file),
+        ("app.lua", format!("{program} -- edited"), &program),
+    ] {
+        workspace.write(name, &text);
+        says(&experiment(&workspace, &["show", "e.toml", "--release", "0.8.0"]).ended(1), "no stored run");
+        workspace.write(name, original);
     }
+}
+
+#[test]
+fn an_archive_with_an_option_that_is_gone_names_its_release() {
+    let outcome = experiment(&unpacked("0.8.0/sweep.tar.gz"), &["verify", "e.tar.gz"]).ended(9);
+    says(&outcome, "`tcp`");
+    says(&outcome, "release 0.8.0 made this archive");
 }
 
 #[test]
 #[ignore = "full tier: slow"]
 fn an_honest_archive_of_another_release_is_not_called_altered() {
     let study = unpacked("0.4.0/study.tar.gz");
-    // Its plot has a counter that release 0.4.0 drew a second late.
-    let own = experiment(&study, &["verify", "own.tar.gz"]).ended(1);
-    says(&own, "release 0.4.0 made 2 of the files above");
-    let load = experiment(&study, &["verify", &format!("{RELEASED}/0.3.0/service.tar.gz")]).ended(1);
-    says(&load, "release 0.3.0 made 4 of the runs above");
-    let shipped = experiment(&study, &["verify", "shipped.tar.gz"]);
-    for Outcome { err, .. } in [own, load, shipped] {
-        let conclusion = err.lines().last().unwrap();
-        assert!(
-            conclusion.contains("this release computes")
-                || conclusion.contains("every recording is the same"),
-            "{err}"
-        );
+    for (release, archive) in [
+        ("0.2.0", format!("{RELEASED}/0.2.0/changed.tar.gz")),
+        ("0.3.0", format!("{RELEASED}/0.3.0/service.tar.gz")),
+        ("0.4.0", "own.tar.gz".to_owned()),
+        ("0.4.0", "shipped.tar.gz".to_owned()),
+        ("0.5.0", format!("{RELEASED}/0.5.0/traffic.tar.gz")),
+    ] {
+        let outcome = experiment(&study, &["verify", &archive]).ended(9);
+        says(&outcome, " runs repeated: ");
+        says(&outcome, &format!("release {release} made this archive"));
+        assert!(!outcome.err.contains("altered"), "{outcome:#?}");
     }
-    shell(&study, "tar xzf shipped.tar.gz; echo '<svg/>' > shipped/results/plot-1.svg");
-    says(&experiment(&study, &["verify", "shipped"]).ended(0), "plot-1.svg, so only its data is checked");
-    shell(&study, "sed -i '$d' shipped/results/plot-1.csv");
-    says(&experiment(&study, &["verify", "shipped"]).ended(1), "plot-1.csv");
-    shell(&study, "tar xzf own.tar.gz; echo 'return 4' > own/weight.lua");
-    says(&experiment(&study, &["verify", "own"]).ended(1), "they were changed after the runs");
-}
-
-/// The archive has a topology, a plot of bytes and a table of bytes, all from before SPLAY recorded sites and showed prefixes.
-#[test]
-fn an_archive_without_sites_and_prefixes_is_confirmed() {
-    let archive = format!("{RELEASED}/0.5.0/traffic.tar.gz");
-    says(&experiment(&Workspace::new(), &["verify", &archive]).ended(0), "every recording is the same");
 }
 
 #[test]
@@ -219,8 +260,9 @@ fn another_build_excuses_a_difference_but_not_an_altered_file() {
         edit_json(&record, |record| (record["build"], record["results"]) = ("other".into(), "other".into()));
     }
     experiment(&workspace, &["pack", "e.toml"]).ended(0);
-    let honest = experiment(&workspace, &["verify", "e.tar.gz"]).ended(1);
-    says(&honest, "this release computes 2 differently");
+    let honest = experiment(&workspace, &["verify", "e.tar.gz"]).ended(9);
+    says(&honest, "2 of 2 runs repeated: 2 differ");
+    says(&honest, "another build of release");
     assert!(!honest.err.contains("altered"), "{honest:#?}");
     shell(&workspace, "tar xzf e.tar.gz; echo '-- a comment' >> e/weight.lua");
     says(&experiment(&workspace, &["verify", "e"]).ended(1), "after the runs, or removed: weight.lua");

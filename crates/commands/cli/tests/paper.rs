@@ -138,7 +138,7 @@ only = { protocol = "=push" }
 
     experiment(&workspace, "pack", &[]).ended(0);
     tool(&workspace, "tar", &["xzf", "e.tar.gz"]).ended(0);
-    let verify = || Outcome::of(workspace.splay(&["experiment", "verify", "e", "--runs=1"]));
+    let verify = || Outcome::of(workspace.splay(&["experiment", "verify", "e", "--count=1"]));
     verify().ended(0);
     workspace.write("e/results/table-2.csv", &second.replace("10,10", "10,11"));
     assert!(verify().ended(1).err.contains("results/table-2.csv does not follow"));

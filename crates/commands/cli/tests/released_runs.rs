@@ -12,15 +12,10 @@ fn replay(name: &str, more: &[&str]) -> Outcome {
     Outcome::of(command)
 }
 
-fn verify(name: &str) -> Outcome {
-    Outcome::of(Workspace::new().splay(&["experiment", "verify", &format!("{FOLDER}/{name}.tar.gz")]))
-}
-
 #[test]
 fn connections_keep_their_times() {
     let said = replay("same", &[]).ended(0).err;
     assert!(said.contains("as recorded: ") && !said.contains("has changed"), "{said}");
-    assert!(verify("same").ended(0).err.contains("every recording is the same"));
 }
 
 #[test]
@@ -30,29 +25,6 @@ fn a_changed_run_names_its_release() {
         assert!(outcome.err.contains("release 0.2.0 made this recording; later"), "{outcome:?}");
     }
     assert!(replay("changed", &["--list"]).ended(0).out.contains("300000"));
-}
-
-#[test]
-fn verify_repeats_the_latency_of_messages_to_oneself() {
-    assert!(verify("changed").ended(0).err.contains("every recording is the same"));
-}
-
-#[test]
-fn an_archived_run_that_differs_names_its_release() {
-    let workspace = Workspace::new();
-    let mut tar = std::process::Command::new("tar");
-    tar.args(["xzf", &format!("{FOLDER}/changed.tar.gz"), "--strip-components=1"]);
-    assert!(tar.current_dir(workspace.path()).status().unwrap().success());
-    let table = workspace.read("results/runs.csv");
-    let recordings = table.lines().skip(1).map(|row| row.split(',').nth(5).unwrap());
-    workspace
-        .write("results/runs.csv", &recordings.fold(table.clone(), |text, hash| text.replace(hash, "0")));
-    let outcome = Outcome::of(workspace.splay(&["experiment", "verify", "."])).ended(1);
-    assert!(outcome.err.contains("release 0.2.0 made 2 of the runs above"), "{outcome:?}");
-    assert!(
-        outcome.err.ends_with("2 of 2 runs repeated: this release computes 2 differently\n"),
-        "{outcome:?}"
-    );
 }
 
 #[test]

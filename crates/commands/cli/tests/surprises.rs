@@ -374,7 +374,7 @@ events.sleep(1000)"#,
 }
 
 #[test]
-fn texts_that_an_earlier_release_stored_have_a_neutral_label() {
+fn stored_texts_without_a_severity_have_a_neutral_label() {
     let workspace = program(IDLE);
     workspace.write("e.toml", "app = 'app.lua'\nseeds = [1]\nfor = '1s'\n");
     experiment(&workspace, &["run", "e.toml"]).ended(0);

@@ -27,8 +27,6 @@ fn the_help_shows_one_name_and_the_released_one_still_parses() {
         ("hunt", "--count", "--seeds", "5"),
         ("plot", "--results", "--runs", "out"),
         ("attach", "--results", "--runs", "out"),
-        ("experiment show", "--results", "--runs", "out"),
-        ("experiment verify", "--count", "--runs", "5"),
         ("topology convert", "--rows", "--only", "a=b"),
         ("submit", "--results", "--runs", "out"),
         ("submit", "--slice", "--slice-milliseconds", "5"),

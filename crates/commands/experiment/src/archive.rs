@@ -19,12 +19,13 @@ use splay_engines::report::loaded_program::sha256;
 use crate::check::CommandLine;
 use crate::engine::Engine;
 use crate::loaded::Loaded;
+use crate::machines::Choice;
 use crate::provenance::RELEASE;
 use crate::report::{PLOT_ENDINGS, Report};
 use crate::row::DEFINITIONS;
 use crate::selection::Selection;
 use crate::table::Format;
-use crate::{FileArgs, StoredMachines, runs_are, warnings};
+use crate::{FileArgs, StoredRuns, runs_are, warnings};
 use sources::Sources;
 
 /// Folder of the results in the archive.
@@ -57,25 +58,25 @@ pub struct PackArgs {
     #[command(flatten)]
     file: FileArgs,
     #[command(flatten)]
-    machines: StoredMachines,
+    stored: StoredRuns,
     /// Write the archive to this file [default: the experiment's name plus .tar.gz].
     #[arg(long, short, value_name = "FILE.tar.gz", value_hint = ValueHint::FilePath)]
     output: Option<PathBuf>,
 }
 
-/// What the results in an archive are. Archives of release 0.1.0 have none.
-#[derive(Debug, Serialize, Deserialize)]
+/// What the results in an archive are. Readers have to allow for the fields that older archives lack.
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Index {
     /// The experiment's file in the archive.
     pub experiment: String,
     /// See [`DEFINITIONS`].
     pub definitions: u32,
-    /// The release that drew the plots. Archives of release 0.2.0 have none.
+    /// The release that drew the plots.
     #[serde(default)]
     pub packed_by: String,
     /// Names of the metrics, in the order of their columns in runs.csv.
     pub figures: Vec<String>,
-    /// By run: the release that made it. Archives of release 0.2.0 have none.
+    /// By run: the release that made it.
     #[serde(default)]
     pub releases: BTreeMap<String, String>,
     /// By run: the path under which its program saw itself. Programs that the experiment selects by a bundled name have none.
@@ -84,7 +85,7 @@ pub struct Index {
     /// The folder in the archive from which the programs find their files. `None`: they read none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub working_folder: Option<PathBuf>,
-    /// The build that drew the plots. Archives of releases up to 0.4.0 have none, nor any of the following fields.
+    /// The build that drew the plots.
     pub packed_by_build: Option<String>,
     /// By run, for those that record it: how it was made.
     #[serde(default)]
@@ -95,9 +96,6 @@ pub struct Index {
     /// The SHA-256 of every file but the README and the experiment's file, whose wording an author may improve.
     #[serde(default)]
     pub checksums: BTreeMap<String, String>,
-    /// Whether its tables show bytes with decimal prefixes. Archives of earlier releases have plain numbers.
-    #[serde(default)]
-    pub has_prefixes_in_tables: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -113,11 +111,12 @@ pub fn shipped_file(program: &str, path_in_apps: &str) -> PathBuf {
 
 /// Puts the experiment, its program and its results into one archive.
 pub fn pack(args: &PackArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
-    let loaded = Loaded::open(&args.file, &Selection::default(), args.machines.choice(), cli)?;
+    let loaded = Loaded::open(&args.file, &Selection::default(), Choice::Stored(&args.stored), cli)?;
     loaded.refuse_damaged_runs()?;
     let mut report = loaded.report()?;
     let missing = loaded.planned.len() - report.records.len();
-    if missing > 0 {
+    // No command could complete another release's sweep, so it's packed as it is.
+    if missing > 0 && (loaded.store.release.is_none() || report.records.is_empty()) {
         loaded.warn_of_changed_files();
         let message =
             format!("{} missing: splay experiment run {}", runs_are(missing), args.file.file.display());
@@ -167,7 +166,6 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<PathBuf, Ve
     let mut index = Index {
         experiment: file,
         definitions: DEFINITIONS,
-        has_prefixes_in_tables: true,
         packed_by: RELEASE.to_owned(),
         figures,
         releases,
@@ -200,7 +198,7 @@ fn files_of(loaded: &Loaded, report: &Report<'_>) -> Result<BTreeMap<PathBuf, Ve
     Ok(files)
 }
 
-/// Packs the shipped files in the versions that the runs have loaded, so that any later release can repeat them.
+/// Packs the shipped files in the versions that the runs have loaded.
 fn add_shipped_files(
     loaded: &Loaded,
     index: &mut Index,

@@ -52,13 +52,10 @@ pub trait TemporaryTestbed {
 }
 
 /// Options that the experiment itself gives its runs.
-const DECIDED: [&str; 18] = [
+const DECIDED: [&str; 15] = [
     "seed",
     "seeds",
-    "seeding",
-    "independent",
     "results",
-    "runs",
     "churn_seed",
     "quiet",
     "verbose",
@@ -110,7 +107,7 @@ impl Example<'_> {
     /// The words of the command line, without one of the options.
     fn words(&self, left_out: Option<usize>) -> Vec<String> {
         let kept = self.options.iter().enumerate().filter(|(at, _)| Some(*at) != left_out);
-        kept.filter_map(|(_, (factor, level))| option_word(self.engine, factor, level)).collect()
+        kept.filter_map(|(_, (factor, level))| option_word(factor, level)).collect()
     }
 }
 
@@ -238,13 +235,12 @@ fn check_unknown_keys(
     let known: Vec<String> = Engine::ALL.iter().flat_map(|engine| cli.options_of(engine.command())).collect();
     let is_unknown = |example: &&Example<'_>| {
         let (factor, level) = example.options[example.checked];
-        let option = factor.option(example.engine);
+        let option = factor.option();
         let is_rejected = |word: String| {
             let start = ["splay", example.engine.command(), "app.lua"].map(str::to_owned);
             cli.parse(&[&start[..], &[word]].concat()).is_err()
         };
-        !known.iter().any(|name| option[2..] == *name)
-            && option_word(example.engine, factor, level).is_some_and(is_rejected)
+        !known.iter().any(|name| option[2..] == *name) && option_word(factor, level).is_some_and(is_rejected)
     };
     let Some(example) = examples.iter().find(is_unknown) else { return Ok(()) };
     let factor = example.factor();
@@ -277,7 +273,7 @@ fn check_engine(
 ) -> Result<(), Failure> {
     let known = Engine::ALL.map(|engine| (engine, cli.options_of(engine.command())));
     let has = |engine: Engine, factor: &Factor| {
-        let option = factor.option(engine);
+        let option = factor.option();
         known.iter().any(|(of, names)| *of == engine && names.iter().any(|name| option[2..] == *name))
     };
     let others = |factor: &Factor| -> Vec<&str> {

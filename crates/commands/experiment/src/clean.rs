@@ -10,14 +10,13 @@ use sha2::{Digest, Sha256};
 use splay_common::failure::{Failure, print_status};
 use splay_common::shipped;
 use splay_model::quantity::counted;
-use splay_model::seed::Seeding;
 use splay_reporters::results::ReadError;
 
 use crate::FileArgs;
 use crate::check::CommandLine;
 use crate::file::Experiment;
 use crate::loaded::Loaded;
-use crate::machines::Choice;
+use crate::provenance::RELEASE;
 use crate::row::RunRecord;
 use crate::selection::Selection;
 use crate::store::Store;
@@ -48,7 +47,8 @@ fn note_name(path: &str) -> String {
 }
 
 pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode, Failure> {
-    let loaded = Loaded::open(&args.file, &Selection::default(), Choice::Stored(&[]), cli)?;
+    let loaded = Loaded::read(&args.file, &Selection::default(), cli)?;
+    loaded.check_keys()?;
     let store = &loaded.store;
     if !args.dry_run
         && store.has_runs()
@@ -60,7 +60,7 @@ pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode
         )));
     }
     store.refuse_damaged_records()?;
-    let records = store.readable_records();
+    let records = store.all_records();
     let mut wanted = wanted_runs(&loaded, &records);
     for file in files(store)?.iter().filter(|file| file.is_file()) {
         // An experiment that cannot be read may still want its runs, so its error ends the command.
@@ -69,13 +69,16 @@ pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode
             Store::new(&args.file.runs, &store.name()),
             cli,
         )?;
+        other.check_keys()?;
         wanted.extend(wanted_runs(&other, &records));
     }
-    if shipped::path_in_apps(&loaded.experiment.path).is_some() {
-        // A shipped experiment file changes with SPLAY, and its earlier versions asked for other runs.
-        wanted.extend(
-            records.iter().filter(|record| !store.build.has_made(record)).map(|record| record.id.clone()),
-        );
+    // A shipped experiment file changes with SPLAY, so another build's version of it may have asked for other runs.
+    let is_shipped = shipped::path_in_apps(&loaded.experiment.path).is_some();
+    for record in &records {
+        // Nothing could bring back a run of another release.
+        if record.version != RELEASE || is_shipped && !store.build.has_made(record) {
+            wanted.insert(record.id.clone());
+        }
     }
     let (mut count, mut bytes) = (0, 0);
     for run in store.ids().iter().filter(|id| !wanted.contains(*id)).map(|id| store.run(id)) {
@@ -93,24 +96,22 @@ pub fn clean(args: &CleanArgs, cli: &'static dyn CommandLine) -> Result<ExitCode
     Ok(ExitCode::SUCCESS)
 }
 
-/// The stored runs that an experiment describes, with any seeding, on any machines, and by any release. Runs of an earlier
+/// The stored runs that an experiment describes, on any machines. Runs of an earlier
 /// version of the user's Lua files are not among them, but a file that is missing may come back.
 fn wanted_runs(loaded: &Loaded, records: &[RunRecord]) -> BTreeSet<String> {
     let machines: BTreeSet<&Option<String>> = records.iter().map(|record| &record.machines).collect();
     let mut wanted = BTreeSet::new();
     for run in &loaded.planned {
         for &machines in &machines {
-            for seeding in [Seeding::V1, Seeding::V2] {
-                let mut stored = loaded.store.stored(&run.on(machines.clone(), seeding));
-                stored.retain(|record| {
-                    !record
-                        .read_files
-                        .edited_code(&run.app, &loaded.store.working_folder)
-                        .iter()
-                        .any(|path| path.exists())
-                });
-                wanted.extend(stored.into_iter().map(|record| record.id));
-            }
+            let mut stored = loaded.store.stored(&run.on(machines.clone()));
+            stored.retain(|record| {
+                !record
+                    .read_files
+                    .edited_code(&run.app, &loaded.store.working_folder)
+                    .iter()
+                    .any(|path| path.exists())
+            });
+            wanted.extend(stored.into_iter().map(|record| record.id));
         }
     }
     wanted

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use splay_model::quantity::counted;
-use splay_reporters::counted::{KINDS, WIRE_BYTES};
+use splay_reporters::counted::KINDS;
 
 use crate::drops::is_drops;
 use crate::file::Experiment;
@@ -19,7 +19,7 @@ impl RunRecord {
     }
 }
 
-/// Names the counts in plots and tables that some of the runs lack, or that an earlier release got wrong.
+/// Names the counts in plots and tables that some of the runs lack.
 pub fn warnings(experiment: &Experiment, records: &[RunRecord]) -> Vec<String> {
     let runs: Vec<&RunRecord> = records.iter().filter(|record| record.succeeded()).collect();
     let all = records.iter().flat_map(|record| record.figures.keys()).map(String::as_str).collect();
@@ -37,26 +37,14 @@ pub fn warnings(experiment: &Experiment, records: &[RunRecord]) -> Vec<String> {
             ));
         }
     }
-    let counts_writes = |run: &&&RunRecord| {
-        !run.has_counted(WIRE_BYTES)
-            && run.figures.get("engine.messages:rpcq.call").is_some_and(|calls| *calls > 0.0)
-    };
-    let earlier = runs.iter().filter(counts_writes).count();
-    if earlier > 0 && (named.is_empty() || named.iter().any(|name| split_group(name).1 == "messages")) {
-        warnings.push(format!(
-            "warning: `messages` is too low in {}, because releases before 0.7.0 counted calls that share a write as one message; \
-             repeat them with --refresh",
-            counted(earlier, "run")
-        ));
-    }
     warnings
 }
 
 /// Why a run may lack a count.
 pub fn why_not(name: &str) -> &'static str {
     if is_drops(name) {
-        "real sockets can't see every cause of drops, and releases before 0.6.0 counted none (--refresh repeats their runs)"
+        "real sockets can't see every cause of drops, and not every release counts them"
     } else {
-        "earlier releases didn't count it (--refresh repeats their runs)"
+        "not every release counts it"
     }
 }

@@ -16,7 +16,7 @@ use crate::row::RunRecord;
 /// Most combinations of levels that get their own warning about one measure.
 const MAX_NAMED_COMBINATIONS: usize = 5;
 
-/// The label of what releases up to 0.7.0 have stored, which can be a note or a warning.
+/// The label of a stored text that may be a note or a warning.
 const NEUTRAL_LABEL: &str = "remark";
 
 impl RunRecord {
@@ -38,7 +38,7 @@ impl RunRecord {
     }
 }
 
-/// The runs' prominent departures, their machines' troubles, and the texts of earlier releases.
+/// The runs' prominent departures, their machines' troubles, and the texts without a severity.
 pub fn of_runs(records: &[RunRecord]) -> Vec<String> {
     let mut found = lines(records, |record| {
         let mut all = record.departures.clone();
@@ -49,10 +49,10 @@ pub fn of_runs(records: &[RunRecord]) -> Vec<String> {
         }
         all
     });
-    let earlier = lines(records, |record| {
+    let remarks = lines(records, |record| {
         record.warnings.iter().map(|text| Departure::note(Cause::Unknown, text)).collect()
     });
-    found.extend(earlier.iter().map(|line| line.replacen("note", NEUTRAL_LABEL, 1)));
+    found.extend(remarks.iter().map(|line| line.replacen("note", NEUTRAL_LABEL, 1)));
     found
         .extend(warnings::same_addresses(records.iter().map(|record| (record.seed, &record.departures[..]))));
     found

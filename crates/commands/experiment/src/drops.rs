@@ -42,7 +42,7 @@ pub fn sums(folder: &Path, summary: &Summary) -> BTreeMap<String, f64> {
         let packets = rows(folder, &name).fold(0.0, |sum, (_, packets)| sum + packets);
         (name, packets)
     };
-    parts::counted(folder, Some(summary)).into_iter().filter(|name| is_drops(name)).map(sum).collect()
+    parts::counted(Some(summary)).into_iter().filter(|name| is_drops(name)).map(sum).collect()
 }
 
 /// The drops in each whole second of a run.

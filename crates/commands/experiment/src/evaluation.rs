@@ -313,7 +313,7 @@ fn program_sources(
                 sources.push(read_file(&file)?);
             }
         }
-        // Releases up to 0.4.0 kept no copies.
+        // Without stored copies, the present files are the best guess.
         if sources.len() == known {
             sources.extend(ProgramFiles::load(app)?.files.into_values());
         }

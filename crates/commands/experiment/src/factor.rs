@@ -71,13 +71,12 @@ pub struct Setting {
 }
 
 impl Factor {
-    /// The option of the engine's command. A testbed calls the time of a run its longest.
-    pub fn option(&self, engine: Engine) -> String {
-        match (engine, self.name.as_str()) {
-            _ if self.role == Role::Group => "--groups".to_owned(),
-            // The identifiers of stored runs contain this spelling.
-            (Engine::Testbed, "for") => "--max-time".to_owned(),
-            (_, name) => format!("--{}", name.replace('_', "-")),
+    /// The option of the engine's command.
+    pub fn option(&self) -> String {
+        if self.role == Role::Group {
+            "--groups".to_owned()
+        } else {
+            format!("--{}", self.name.replace('_', "-"))
         }
     }
 

@@ -53,15 +53,10 @@ pub struct Experiment {
 
 impl Experiment {
     pub fn load(path: &Path, variant: Variant) -> Result<Experiment, Failure> {
-        Experiment::parse(path, &read_toml_file(path)?, variant, true)
+        Experiment::parse(path, &read_toml_file(path)?, variant)
     }
 
-    /// Reads what decides the runs alone. Release 0.1.0 accepted plots that mix the levels of a factor.
-    pub fn load_without_plots(path: &Path) -> Result<Experiment, Failure> {
-        Experiment::parse(path, &read_toml_file(path)?, Variant::default(), false)
-    }
-
-    fn parse(path: &Path, text: &str, variant: Variant, has_plots: bool) -> Result<Experiment, Failure> {
+    fn parse(path: &Path, text: &str, variant: Variant) -> Result<Experiment, Failure> {
         let lines = Lines { path, text };
         let table = DeTable::parse(text).map_err(|error| {
             let line = error.span().map_or(1, |span| lines.at(span.start));
@@ -77,22 +72,17 @@ impl Experiment {
         if let Some(name) = variant.missing_in(&table) {
             return Err(Failure::Usage(format!("--{name}: {} has no [{name}]", path.display())));
         }
-        let experiment = Experiment::read(&lines, table.clone(), variant, has_plots)?;
+        let experiment = Experiment::read(&lines, table.clone(), variant)?;
         // Mistakes in the other forms show at once too.
         for other in
             Variant::ALL.into_iter().filter(|other| *other != variant && other.missing_in(&table).is_none())
         {
-            Experiment::read(&lines, table.clone(), other, has_plots)?;
+            Experiment::read(&lines, table.clone(), other)?;
         }
         Ok(experiment)
     }
 
-    fn read(
-        lines: &Lines<'_>,
-        mut table: DeTable<'_>,
-        variant: Variant,
-        has_plots: bool,
-    ) -> Result<Experiment, Failure> {
+    fn read(lines: &Lines<'_>, mut table: DeTable<'_>, variant: Variant) -> Result<Experiment, Failure> {
         let path = lines.path;
         let control = variant.apply(lines, &mut table)?;
         let mut experiment =
@@ -174,7 +164,6 @@ impl Experiment {
                 }
                 // Tables are read when all factors are known.
                 "table" => tables = Some(value),
-                "plot" if !has_plots => {}
                 "plot" => {
                     let DeValue::Array(items) = value.get_ref() else {
                         return Err(lines.error(line, "write each plot as a separate table: [[plot]]"));
@@ -394,7 +383,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("a.lua"), "").unwrap();
         let path = folder.path().join("e.toml");
-        Experiment::parse(&path, text, Variant::default(), true)
+        Experiment::parse(&path, text, Variant::default())
             .map_err(|failure| failure.to_string().rsplit_once("e.toml:").unwrap().1.to_owned())
     }
 

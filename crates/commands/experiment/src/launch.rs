@@ -9,13 +9,12 @@ use std::path::{Path, PathBuf};
 use splay_common::failure::Failure;
 use splay_common::program_files::read_program;
 use splay_common::shipped;
-use splay_engines::input::jit::Jit;
 use splay_engines::job::request::collect_options;
 use splay_engines::job::task::JobTask;
 use splay_engines::sim::task::SimTask;
-use splay_model::seed::Seeding;
+use splay_model::seed::Seed;
 
-use crate::engine::{Engine, Mode};
+use crate::engine::Mode;
 use crate::loaded::Loaded;
 use crate::plan::PlannedRun;
 use crate::task::Task;
@@ -62,11 +61,10 @@ impl Launch {
 impl PlannedRun {
     /// The run's task, with its own seed and mode.
     pub fn resolve(&self) -> Result<Task, Failure> {
-        let seed = self.engine_seed();
+        let seed = Seed::new(self.seed);
         Ok(match Task::clone(&self.task) {
             Task::Sim(mut task) => {
                 task.spec.common.set_seed(seed);
-                task.repeated_release.clone_from(&self.repeated_release);
                 if let Some(Mode::LuaStates(states)) = self.mode {
                     task.spec.engine.lua_states = states;
                 }
@@ -123,18 +121,9 @@ impl Loaded {
     pub fn listed_command(&self, run: &PlannedRun) -> Vec<String> {
         let mut words =
             vec!["splay".to_owned(), run.engine.command().to_owned(), shipped::argument_of(&run.app)];
-        let seed = run.engine_seed();
-        if run.engine == Engine::Sim && seed.number != run.seed {
-            words.extend([format!("--seed={}", run.seed), "--independent".to_owned()]);
-        } else {
-            words.push(format!("--seed={seed}"));
-        }
-        words.extend((run.seeding != Seeding::default()).then(|| format!("--seeding={}", run.seeding)));
+        words.push(format!("--seed={}", run.seed));
         words.extend(run.mode.filter(|_| !run.implies_mode).map(|mode| mode.to_string()));
         words.extend(self.with_inputs(run.spellings_of(|_| true).map(str::to_owned).collect()));
-        if matches!(&*run.task, Task::Sim(task) if task.spec.engine.jit == Jit::Off) && !run.sets("jit") {
-            words.push("--jit=off".to_owned());
-        }
         if !run.arguments.is_empty() {
             words.push("--".to_owned());
             words.extend_from_slice(&run.arguments);

@@ -44,6 +44,7 @@ mod propagation;
 mod provenance;
 mod record;
 mod reference;
+mod releases;
 mod report;
 mod row;
 mod runner;
@@ -81,7 +82,6 @@ use splay_engines::sim::args::note_single_seed;
 use splay_machines::detached::{DetachArgs, Detached};
 use splay_machines::{MachineArgs, NetworkArgs, Servers};
 use splay_model::quantity::counted;
-use splay_model::seed::Seeding;
 
 use engine::Engine;
 use estimate::RunTimes;
@@ -117,8 +117,8 @@ report.html, runs.csv (one row per run), and the plots as SVG, PDF and CSV. Afte
 only the runs in progress are lost. If you add seeds or levels, the finished runs are reused.
 
 Exit status: 0 success, 1 a run failed or a value is too far from its reference, 2 usage error,
-3 a file is missing, 4 the experiment file is invalid, 6 results can't be written, 14 the --on
-machines failed, 130 interrupted.";
+3 a file is missing, 4 the experiment file is invalid, 6 results can't be written, 9 `verify`
+can't repeat another release's or build's results, 14 the --on machines failed, 130 interrupted.";
 
 /// Run an experiment with many seeds, and plot its results.
 #[derive(Debug, Args)]
@@ -150,13 +150,9 @@ struct FileArgs {
     #[arg(value_name = "FILE.toml", value_hint = ValueHint::FilePath)]
     file: PathBuf,
     /// Keep the results in this folder.
-    #[arg(long = "results", alias = "runs", value_name = "DIR", default_value = "runs")]
+    #[arg(long = "results", value_name = "DIR", default_value = "runs")]
     #[arg(value_hint = ValueHint::DirPath)]
     runs: PathBuf,
-    /// Version of the seeding scheme; 1 reproduces the random numbers of releases up to 0.3.0 [default: same
-    /// as the stored runs, or 2].
-    #[arg(long, value_name = "VERSION", hide_short_help = true)]
-    seeding: Option<Seeding>,
 }
 
 #[derive(Debug, Args)]
@@ -166,23 +162,21 @@ struct ShowArgs {
     #[command(flatten)]
     selection: Selection,
     #[command(flatten)]
-    machines: StoredMachines,
+    stored: StoredRuns,
     #[command(flatten)]
     output: Output,
 }
 
 #[derive(Debug, Args)]
-struct StoredMachines {
+struct StoredRuns {
     /// Use the real runs measured on these machines; repeat for several engines [default: the latest run's
     /// machines].
     #[arg(long, value_name = "MACHINES")]
     on: Vec<String>,
-}
-
-impl StoredMachines {
-    fn choice(&self) -> Choice<'_> {
-        Choice::Stored(&self.on)
-    }
+    /// Use the runs as this release of SPLAY left them [default: this release, or else the latest one with
+    /// runs].
+    #[arg(long, value_name = "VERSION")]
+    release: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -231,7 +225,7 @@ struct RunOptions {
     /// Retry failed runs.
     #[arg(long)]
     again: bool,
-    /// Repeat runs made by a different release or build of SPLAY.
+    /// Repeat runs made by a different build of this release.
     #[arg(long)]
     refresh: bool,
     /// Simulate every run from its start, without sharing common prefixes. The results are the same.
@@ -281,7 +275,7 @@ pub fn execute(args: ExperimentArgs, cli: &'static dyn CommandLine) -> Result<Ex
             run_missing(&args, cli)
         }
         Action::Show(args) => show(
-            &Loaded::open(&args.file, &args.selection, args.machines.choice(), cli)?,
+            &Loaded::open(&args.file, &args.selection, Choice::Stored(&args.stored), cli)?,
             &args.file,
             &args.output,
         ),
@@ -315,8 +309,8 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
         let protocol = loaded.protocol(&args.file)?;
         let stored = protocol.iter().chain([&loaded]).map(|one| one.store.folder().to_owned()).collect();
         let inputs = protocol.iter().chain([&loaded]).flat_map(Loaded::possible_inputs).collect();
-        let (network, stored_as) = (&args.options.network, loaded.machines.values().cloned().collect());
-        let command = Detached { target, network, servers, runs: &args.file.runs, stored, stored_as };
+        let network = &args.options.network;
+        let command = Detached { target, network, servers, runs: &args.file.runs, stored };
         return args.detach.start_with_inputs(&command, &inputs);
     }
     let signals = Signals::listen()?;
@@ -430,9 +424,6 @@ fn show(loaded: &Loaded, file: &FileArgs, output: &Output) -> Result<ExitCode, F
         return Err(Failure::NotFound(message));
     }
     report.warnings = warnings::print(loaded.warnings(&report.records)?, warnings::of_runs(&report.records));
-    if file.seeding.is_none() {
-        loaded.warn_of_earlier_seeding();
-    }
     let (page, comparisons) = match report.write(output.matplotlib) {
         Ok((page, comparisons)) => (Ok(page), comparisons),
         // The results can belong to another user, such as that of pods. Their table needs no file.

@@ -11,7 +11,6 @@ use splay_common::shipped;
 use splay_engines::input::traces;
 use splay_machines::Identity;
 use splay_model::script::{Script, split_rules};
-use splay_model::seed::Seeding;
 
 use crate::check::CommandLine;
 use crate::engine::Engine;
@@ -22,7 +21,7 @@ use crate::plan::{Machines, PlannedRun, all_runs, check_size};
 use crate::plot::Plot;
 use crate::program::{self, Programs};
 use crate::provenance::Build;
-use crate::report::{Report, Scaling};
+use crate::report::Report;
 use crate::row::RunRecord;
 use crate::selection::Selection;
 use crate::store::Store;
@@ -31,20 +30,21 @@ use crate::variant::Variant;
 use crate::{FileArgs, check};
 
 /// Folder within the store of files that runs read.
-const INPUTS: &str = "inputs/";
+pub const INPUTS: &str = "inputs/";
 
 /// The option of a testbed that sends a file or a folder with the program.
-const SENT_FILE: &str = "file";
+pub const SENT_FILE: &str = "file";
 
 /// See the module.
 pub struct Loaded {
     pub experiment: Experiment,
+    /// The same, before its levels were changed to name the copies of their files.
+    as_written: Experiment,
     /// The factors with the levels that a selection has left out.
     pub all_factors: Vec<Factor>,
     pub store: Store,
     pub programs: Programs,
     pub planned: Vec<PlannedRun>,
-    pub seeding: Seeding,
     pub machines: Machines,
     /// For a command that executes runs: what the names of the machines stand for.
     pub identities: BTreeMap<Engine, Identity>,
@@ -73,13 +73,17 @@ impl Loaded {
         Loaded::select(experiment, selection, Store::new(&args.runs, &selection.variant.folder(&name)), cli)
     }
 
-    /// Plans the runs with this derivation of random numbers, on these machines. Both are part of their identifiers, so no table
-    /// mixes two of either.
-    pub fn plan(&mut self, seeding: Seeding, machines: &Machines) {
+    /// Checks that the engines have the file's keys. Reports on other releases' runs skip this, because options come and go.
+    pub fn check_keys(&self) -> Result<(), Failure> {
+        check::check_keys(&self.as_written, self.cli)
+    }
+
+    /// Plans the runs on these machines. They are part of the identifiers, so no table mixes two sets of machines.
+    pub fn plan(&mut self, machines: &Machines) {
         for run in &mut self.planned {
-            (run.seeding, run.machines) = (seeding, machines.get(&run.engine).cloned());
+            run.machines = machines.get(&run.engine).cloned();
         }
-        (self.seeding, self.machines) = (seeding, machines.clone());
+        self.machines = machines.clone();
     }
 
     /// The engines of the planned runs.
@@ -107,7 +111,11 @@ impl Loaded {
         let varied: Vec<String> =
             experiment.plots.iter().flat_map(Plot::factors).map(str::to_owned).collect();
         let mut protocol = Loaded::of(experiment, Store::new(&args.runs, &variant.folder(&name)), self.cli)?;
-        protocol.plan(self.seeding, &self.machines);
+        protocol.store.release.clone_from(&self.store.release);
+        if protocol.store.release.is_none() {
+            protocol.check_keys()?;
+        }
+        protocol.plan(&self.machines);
         protocol.identities.clone_from(&self.identities);
         let place =
             |run: &PlannedRun| varied.iter().map(|name| run.levels.get(name).cloned()).collect::<Vec<_>>();
@@ -134,7 +142,7 @@ impl Loaded {
         let mut whole = experiment.clone();
         selection.apply(&mut experiment)?;
         check_size(&experiment)?;
-        check::check_keys(&experiment, cli)?;
+        let as_written = experiment.clone();
         let inputs = keep_inputs(&mut experiment, &store)?;
         // A mistake in a level that is left out does not matter now.
         let all_factors = match keep_inputs(&mut whole, &store) {
@@ -142,15 +150,15 @@ impl Loaded {
             Err(_) => experiment.factors.clone(),
         };
         store.build = Build::new(cli.version());
-        let (programs, seeding) = (program::read_all(&experiment.apps())?, Seeding::default());
+        let programs = program::read_all(&experiment.apps())?;
         let (planned, machines, identities) = Default::default();
         let mut loaded = Loaded {
             experiment,
+            as_written,
             all_factors,
             store,
             programs,
             planned,
-            seeding,
             machines,
             identities,
             inputs,
@@ -161,9 +169,7 @@ impl Loaded {
     }
 
     fn all_runs(&self) -> Vec<PlannedRun> {
-        all_runs(&self.experiment, &self.programs, self.seeding, &|run, options| {
-            self.parse_task(run, options)
-        })
+        all_runs(&self.experiment, &self.programs, &|run, options| self.parse_task(run, options))
     }
 
     /// Parses the options of a combination of levels.
@@ -194,7 +200,7 @@ impl Loaded {
         }
         self.programs = program::read_all(&self.experiment.apps())?;
         self.planned = self.all_runs();
-        self.plan(self.seeding, &self.machines.clone());
+        self.plan(&self.machines.clone());
         Ok(())
     }
 
@@ -247,17 +253,7 @@ impl Loaded {
         let undefined = evaluate(&self.experiment, &self.store, &self.planned, &mut records)?;
         let Loaded { experiment, store, planned, .. } = self;
         let (protocol, warnings) = Default::default();
-        Ok(Report {
-            experiment,
-            store,
-            records,
-            planned,
-            undefined,
-            protocol,
-            warnings,
-            is_silent: false,
-            scaling: Scaling::All,
-        })
+        Ok(Report { experiment, store, records, planned, undefined, protocol, warnings, is_silent: false })
     }
 }
 

@@ -1,31 +1,32 @@
-//! Which machines an experiment's real runs belong to. A simulation gives the same result anywhere, but a real run measures its
-//! machines, so their name is part of its identifier.
+//! Which release and which machines a command's runs belong to. A simulation gives the same result anywhere, but a real run
+//! measures its machines, so their name is part of its identifier.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use splay_common::failure::{Failure, print_status};
-use splay_machines::{EarlierName, Grant, Identity, NetworkArgs, Target};
+use splay_common::failure::Failure;
+use splay_machines::{Grant, Identity, NetworkArgs, Target};
 use splay_model::host::{HOSTS_FILE, HostRecord};
 use splay_model::quantity::counted;
-use splay_model::seed::Seeding;
 use splay_reporters::results::{ReadError, read_if_present};
-use splay_reporters::summary::Summary;
 
 use crate::check::CommandLine;
 use crate::engine::Engine;
 use crate::loaded::Loaded;
-use crate::plan::Machines;
+use crate::plan::{Machines, PlannedRun};
+use crate::provenance::RELEASE;
+use crate::releases::numbers;
 use crate::row::RunRecord;
 use crate::selection::Selection;
-use crate::{FileArgs, RunOptions};
+use crate::{FileArgs, RunOptions, StoredRuns};
 
 /// How a command selects machines.
 #[derive(Clone, Copy)]
 pub enum Choice<'a> {
     /// Those on which it would execute the missing runs. With `--part`, several machines share the work.
     Executing { options: &'a RunOptions, is_part: bool },
-    /// Among those of each engine's stored runs: the ones with one of these names, or else the latest.
-    Stored(&'a [String]),
+    /// Among those of each engine's stored runs: the ones with one of the given names, or else the latest.
+    Stored(&'a StoredRuns),
 }
 
 /// Stands for the machines of runs that don't record them.
@@ -43,42 +44,81 @@ impl Loaded {
         cli: &'static dyn CommandLine,
     ) -> Result<Loaded, Failure> {
         let mut loaded = Loaded::read(args, selection, cli)?;
-        loaded.select_runs(choice, args.seeding)?;
+        match choice {
+            Choice::Executing { options, is_part } => {
+                loaded.check_keys()?;
+                loaded.plan_on_executing_machines(options, is_part)?;
+            }
+            Choice::Stored(stored) => {
+                loaded.select_release(stored.release.as_deref())?;
+                if loaded.store.release.is_none() {
+                    loaded.check_keys()?;
+                }
+                let machines = loaded.named_machines(&loaded.real_engines(), &stored.on)?;
+                loaded.plan(&machines);
+            }
+        }
         Ok(loaded)
     }
 
-    /// Selects the machines and the seeding of the planned runs. Without `seeding`, stored runs keep theirs.
-    fn select_runs(&mut self, choice: Choice<'_>, seeding: Option<Seeding>) -> Result<(), Failure> {
-        let seedings = seeding.map_or(vec![Seeding::default(), Seeding::V1], |seeding| vec![seeding]);
-        let engines: Vec<Engine> =
-            self.engines().into_iter().filter(|engine| *engine != Engine::Sim).collect();
-        let (wanted, takes_unnamed) = match choice {
-            Choice::Executing { options, is_part } => {
-                let mut wanted = Machines::new();
-                for &engine in &engines {
-                    if let Some(identity) = self.executing_machines(engine, options, is_part)? {
-                        wanted.insert(engine, self.stored_name(engine, &identity, options.refresh));
-                        self.identities.insert(engine, identity);
-                    }
-                }
-                (wanted, options.machines.on.is_none() && !options.refresh && !options.again)
+    fn real_engines(&self) -> Vec<Engine> {
+        self.engines().into_iter().filter(|engine| *engine != Engine::Sim).collect()
+    }
+
+    /// The other releases that have stored some of the planned runs, the latest first.
+    pub fn other_releases(&self) -> Vec<String> {
+        let records = self.planned.iter().flat_map(|run| self.store.of_other_releases(run));
+        let mut releases = Vec::from_iter(BTreeSet::from_iter(records.map(|record| record.version)));
+        releases.sort_by_key(|release| Reverse(numbers(release)));
+        releases
+    }
+
+    /// Selects the release to report on. By default that's this one, unless only others have stored any of the planned runs.
+    fn select_release(&mut self, wanted: Option<&str>) -> Result<(), Failure> {
+        if wanted == Some(RELEASE) || wanted.is_none() && self.has_own_runs() {
+            return Ok(());
+        }
+        // Only its record says which release made a run, so a damaged one may belong to any.
+        self.store.refuse_damaged_records()?;
+        let others = self.other_releases();
+        self.store.release = match wanted {
+            None => others.first().cloned(),
+            Some(wanted) if others.iter().any(|release| release == wanted) => Some(wanted.to_owned()),
+            Some(wanted) => {
+                let known = if others.is_empty() { "none".to_owned() } else { others.join(", ") };
+                return Err(Failure::NotFound(format!(
+                    "--release: no stored run of release {wanted} matches the current files (other releases with runs: {known})"
+                )));
             }
-            Choice::Stored(names) => (self.named_machines(&engines, names)?, false),
         };
-        for &seeding in &seedings {
-            self.plan(seeding, &wanted);
-            if self.planned.iter().any(|run| self.store.contains(run)) {
-                return Ok(());
-            }
-            // Runs of earlier releases, and those of parts, don't name their machines. A finished sweep of such runs stays
-            // finished, but new runs never join them, even to replace a damaged one, because
-            // they could come from other machines.
-            self.plan(seeding, &Machines::new());
-            if takes_unnamed && self.planned.iter().all(|run| self.store.find_intact(run).is_some()) {
-                return Ok(());
+        Ok(())
+    }
+
+    /// Whether this release has stored any of the planned runs, even one that is damaged or out of date.
+    fn has_own_runs(&self) -> bool {
+        let is_stored = |run: &PlannedRun| !self.store.stored(run).is_empty() || self.store.contains(run);
+        self.planned.iter().any(is_stored)
+            || self.real_engines().into_iter().any(|engine| !self.stored_machines(engine).is_empty())
+    }
+
+    fn plan_on_executing_machines(&mut self, options: &RunOptions, is_part: bool) -> Result<(), Failure> {
+        let mut wanted = Machines::new();
+        for engine in self.real_engines() {
+            if let Some(identity) = self.executing_machines(engine, options, is_part)? {
+                wanted.insert(engine, self.stored_name(engine, &identity));
+                self.identities.insert(engine, identity);
             }
         }
-        self.plan(seedings[0], &wanted);
+        // The runs of parts don't name their machines. A finished sweep of such runs stays finished, but new runs never join
+        // them, even to replace a damaged one, because they could come from other machines.
+        let takes_unnamed = options.machines.on.is_none()
+            && !options.refresh
+            && !options.again
+            && self.planned.iter().all(|run| self.store.find_intact(run).is_some());
+        self.plan(&wanted);
+        if takes_unnamed && !self.planned.iter().any(|run| self.store.contains(run)) {
+            self.plan(&Machines::new());
+        }
         Ok(())
     }
 
@@ -110,8 +150,7 @@ impl Loaded {
     /// The name under which the store keeps the runs on these machines.
     ///
     /// A name is only a label. Once a run has recorded what it stood for, it belongs to the requests that resolve in the same way.
-    /// Runs of earlier releases haven't recorded that, so they count for the request to which their release gave that name.
-    fn stored_name(&self, engine: Engine, identity: &Identity, refreshes: bool) -> String {
+    fn stored_name(&self, engine: Engine, identity: &Identity) -> String {
         let records = self.store.readable_records().into_iter();
         let mut by_name: BTreeMap<String, Vec<RunRecord>> = BTreeMap::new();
         for record in
@@ -129,27 +168,12 @@ impl Loaded {
                 fitting.insert(stored);
             } else if answers.contains(&false) {
                 taken.insert(stored);
-            } else if *stored == identity.name
-                || !answers.is_empty()
-                || !refreshes && self.was_name_of(engine, identity, stored, records)
-            {
+            } else if *stored == identity.name || !answers.is_empty() {
                 fitting.insert(stored);
             }
         }
-        // Release 0.5.0 started over for each time limit, so there may be several.
         let usable = self.stored_machines(engine).into_iter().flatten().filter(|name| fitting.contains(name));
         if let Some(stored) = usable.min_by_key(|stored| *stored != identity.name) {
-            let is_unconfirmed = by_name[&stored].iter().all(|record| record.resolved_machines.is_none());
-            if is_unconfirmed
-                && identity.former_name.as_ref() == Some(&stored)
-                && identity.says_more_than_before()
-            {
-                print_status(&format!(
-                    "warning: counting the runs that release 0.7.0 stored as {stored}, although they may not come from \
-                     {}; --refresh measures them again",
-                    identity.name
-                ));
-            }
             return stored;
         }
         let (mut name, mut number) = (identity.name.clone(), 1);
@@ -158,22 +182,6 @@ impl Loaded {
             name = format!("{} #{number}", identity.name);
         }
         name
-    }
-
-    /// Whether an earlier release would have stored these runs under this name. Releases up to 0.6.0 used the text of `--on`.
-    fn was_name_of(&self, engine: Engine, identity: &Identity, stored: &str, records: &[RunRecord]) -> bool {
-        let Some(earlier) = EarlierName::parse(stored) else {
-            return identity.former_name.as_deref() == Some(stored);
-        };
-        let nodes = earlier.allocated_nodes().filter(|_| engine == Engine::Testbed);
-        earlier.means(&identity.name)
-            && nodes.is_none_or(|nodes| records.iter().all(|job| self.could_span(job, nodes)))
-    }
-
-    /// Whether a job has used as many machines as it would on a testbed of this size.
-    fn could_span(&self, job: &RunRecord, machines: usize) -> bool {
-        let spans = |summary: Summary| job.hosts.len() == machines.min(summary.instances as usize);
-        !job.succeeded() || Summary::read(&self.store.run(&job.id)).is_ok_and(spans)
     }
 
     /// The machines on which an engine has executed some of the planned runs, the latest first.
@@ -187,9 +195,8 @@ impl Loaded {
         }
         let mut all = Vec::from_iter(latest);
         all.retain(|(machines, _)| {
-            let own = self.planned.iter().filter(|run| run.engine == engine);
-            own.flat_map(|run| [Seeding::V1, Seeding::V2].map(|seeding| run.on(machines.clone(), seeding)))
-                .any(|run| self.store.contains(&run))
+            let mut own = self.planned.iter().filter(|run| run.engine == engine);
+            own.any(|run| self.store.contains(&run.on(machines.clone())))
         });
         all.sort_by(|(_, one), (_, other)| other.total_cmp(one));
         all.into_iter().map(|(machines, _)| machines).collect()
@@ -286,18 +293,13 @@ impl Loaded {
 
     /// Names the machines of the real runs, and those of stored runs that are left out.
     pub fn note_machines(&self, records: &[RunRecord], notes: &mut Vec<String>) {
-        for engine in self.engines().into_iter().filter(|engine| *engine != Engine::Sim) {
+        for engine in self.real_engines() {
             let own: Vec<&RunRecord> = records.iter().filter(|record| record.engine == engine).collect();
             let Some(first) = own.first() else { continue };
             let hosts: BTreeSet<&str> =
                 own.iter().flat_map(|record| &record.hosts).map(String::as_str).collect();
             let name = engine.name();
-            let is_unconfirmed = own.iter().any(|record| record.resolved_machines.is_none());
             notes.push(match &first.machines {
-                Some(machines) if is_unconfirmed && EarlierName::parse(machines).is_some() => format!(
-                    "warning: the runs with engine = \"{name}\" were measured on {machines}, but releases before 0.7.0 didn't record \
-                     which cluster or allocation that was; `splay experiment run --refresh` measures them again"
-                ),
                 Some(machines) => {
                     let resolved = own.iter().find_map(|record| record.resolved_machines.as_ref());
                     format!("note: the runs with engine = \"{name}\" were measured on {}", describe(machines, resolved))
@@ -307,7 +309,7 @@ impl Loaded {
                 }
                 None => format!(
                     "warning: the stored runs with engine = \"{name}\" don't record their machines, so they may come from other \
-                     ones; `splay experiment run --refresh` measures them again"
+                     ones"
                 ),
             });
             notes.extend(describe_grants(&own));

@@ -11,7 +11,6 @@ use std::sync::Arc;
 use serde::Deserialize;
 use splay_engines::input::jit::Jit;
 use splay_engines::run::spec::automatic_jit;
-use splay_engines::sim::release;
 use splay_engines::sim::spec::LuaStates;
 use splay_reporters::results::{self, ReadError};
 
@@ -92,7 +91,7 @@ impl Loaded {
             if modes.len() > 1 {
                 warnings.push(format!(
                     "warning: some runs used {}, which can put a step into CPU time and memory; \
-                     `splay experiment run --refresh` gives all of them one mode",
+                     `splay experiment run` gives all of them one mode",
                     Vec::from_iter(modes).join(" and others ")
                 ));
             }
@@ -102,7 +101,7 @@ impl Loaded {
 
     /// Runs that chose their own mode have it in their options, or the size that it follows from.
     fn stored_mode(&self, record: &RunRecord) -> Result<Option<String>, ReadError> {
-        if record.mode.is_some() || release::has_earlier_model(&record.version) {
+        if record.mode.is_some() {
             return Ok(record.mode.clone());
         }
         // Only a warning depends on the mode, so a run without the file simply has none.

@@ -12,8 +12,6 @@ use flate2::write::GzEncoder;
 use serde_json::Value;
 use splay_chart::{original_text, spreadsheet_text};
 use splay_common::failure::Failure;
-use splay_report::Engine;
-use splay_reporters::counted::{Reported, names};
 use splay_reporters::summary::Summary;
 use splay_reporters::{counters, traffic};
 
@@ -40,7 +38,7 @@ pub const TABLES: [(&str, &str); 8] = [
 ];
 
 /// The number of columns that a run has in a table, apart from the run itself. Parts have no header, so a run can only lack the
-/// last columns: those from `group` on, in samples without groups or sites and in the instances of earlier releases.
+/// last columns: those from `group` on, as in samples without groups or sites.
 pub fn width(results: &Path, (name, columns): (&str, &str)) -> usize {
     let first = read_part(results, name).into_records().flatten().next();
     first.map_or(0, |row| row.len() - 1).max(required_width(columns))
@@ -173,28 +171,16 @@ pub fn instances(results: &Path) -> Vec<Instance> {
     reader.into_records().flatten().filter_map(instance).collect()
 }
 
-/// The counts that a run's summary lists. Releases up to 0.6.0 list none, but their files show what they counted.
-pub fn counted(folder: &Path, summary: Option<&Summary>) -> BTreeSet<String> {
-    if let Some(listed) = summary.and_then(|summary| summary.counted.as_ref()) {
-        return listed.iter().cloned().collect();
-    }
-    let is_local = summary.is_none_or(|summary| summary.machines.is_none());
-    let kinds = summary.is_some_and(|summary| summary.messages.is_some());
-    let engine = match (folder.join("simulation.json").exists(), is_local) {
-        (true, _) => Engine::Simulator,
-        (false, true) => Engine::Local,
-        (false, false) => Engine::Testbed,
-    };
-    let drops = folder.join(format!("{}.gz", traffic::DROPS_NAME)).exists();
-    names(engine, Reported { kinds, drops, wire_bytes: false }).into_iter().collect()
+/// The counts that a run's summary lists.
+pub fn counted(summary: Option<&Summary>) -> BTreeSet<String> {
+    summary.into_iter().flat_map(|summary| summary.counted.iter().flatten()).cloned().collect()
 }
 
-/// The faults of a run. Releases up to 0.6.0 kept none.
 pub fn fault_times(folder: &Path) -> Vec<FaultTime> {
     read_part(folder, faults::NAME).into_deserialize().flatten().collect()
 }
 
-/// The sessions of a stored run. Releases up to 0.7.0 kept none, but they are known if all nodes were live throughout.
+/// The sessions of a stored run. Without their table, they are only known if all nodes were live throughout.
 pub fn sessions(folder: &Path) -> Option<Vec<Session>> {
     let sessions: Vec<Session> = read_part(folder, sessions::NAME).into_deserialize().flatten().collect();
     if !sessions.is_empty() {
@@ -219,9 +205,10 @@ pub const REPEATED: [&str; 7] = [
     sessions::NAME,
 ];
 
-/// The rows of one of the tables in [`REPEATED`], without the `ignored` columns. Releases differ in which texts they
-/// guard against spreadsheets, so these are the original ones.
-pub fn repeated_rows(results: &Path, name: &str, ignored: &[&str]) -> Vec<csv::StringRecord> {
+/// The rows of one of the tables in [`REPEATED`], without the columns that change from one repetition to the next. Texts are
+/// the original ones, without their guards against spreadsheets.
+pub fn repeated_rows(results: &Path, name: &str) -> Vec<csv::StringRecord> {
+    let ignored = ["run", "cpu_seconds"];
     let mut reader = read_part(results, name);
     let names = reader.headers().cloned().unwrap_or_default();
     let columns: Vec<usize> = (0..names.len()).filter(|column| !ignored.contains(&&names[*column])).collect();

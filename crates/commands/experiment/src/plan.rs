@@ -8,13 +8,13 @@ use std::sync::Arc;
 
 use splay_common::failure::Failure;
 use splay_engines::report::loaded_program::sha256;
-use splay_model::seed::{Seed, Seeding};
 
 use crate::design::Combination;
 use crate::engine::{Engine, Mode};
 use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
 use crate::program::{Program, Programs};
+use crate::provenance::RELEASE;
 use crate::task::Task;
 
 /// Every command holds all planned runs in memory, and each stored run takes a folder. A file that asks for more has a mistake.
@@ -28,11 +28,6 @@ pub type Machines = BTreeMap<Engine, String>;
 pub struct PlannedRun {
     pub engine: Engine,
     pub seed: u64,
-    pub seeding: Seeding,
-    /// Repeats a run of an earlier release, whose seeds were not independent.
-    pub has_plain_seed: bool,
-    /// The release that made the archived run which this one repeats.
-    pub repeated_release: Option<String>,
     /// Name of each factor's level. Equal levels have the same name. A key that only other levels set has an empty one.
     pub levels: Combination,
     pub app: PathBuf,
@@ -53,13 +48,6 @@ pub struct PlannedRun {
 
 /// Reads a run's options with the parser of its engine.
 pub type ParseTask<'a> = &'a dyn Fn(&PlannedRun, Vec<String>) -> Task;
-
-/// An identifier that a run can be stored under.
-pub struct Candidate {
-    pub id: String,
-    /// Whether its hash of the program is one that a release up to 0.4.0 computed.
-    pub is_earlier: bool,
-}
 
 /// Refuses an experiment with too many runs, before any of them is planned.
 pub fn check_size(experiment: &Experiment) -> Result<(), Failure> {
@@ -82,20 +70,13 @@ pub fn check_size(experiment: &Experiment) -> Result<(), Failure> {
 }
 
 /// All runs. The first seed of every combination comes first, so that a first answer comes early.
-pub fn all_runs(
-    experiment: &Experiment,
-    programs: &Programs,
-    seeding: Seeding,
-    parse: ParseTask<'_>,
-) -> Vec<PlannedRun> {
+pub fn all_runs(experiment: &Experiment, programs: &Programs, parse: ParseTask<'_>) -> Vec<PlannedRun> {
     let mut combinations = combinations(experiment, programs, parse);
     combinations.sort_by_key(PlannedRun::instances);
     let with_seed = |seed: u64| {
-        combinations.iter().map(move |run| PlannedRun {
-            seed: experiment.design.seed(seed, &run.levels),
-            seeding,
-            ..run.clone()
-        })
+        combinations
+            .iter()
+            .map(move |run| PlannedRun { seed: experiment.design.seed(seed, &run.levels), ..run.clone() })
     };
     experiment.seeds.iter().flat_map(|&seed| with_seed(seed)).collect()
 }
@@ -113,8 +94,8 @@ pub fn combinations(experiment: &Experiment, programs: &Programs, parse: ParseTa
 }
 
 /// The word for a level on the command line of the engine. A level without a value leaves the option out.
-pub fn option_word(engine: Engine, factor: &Factor, level: &Setting) -> Option<String> {
-    let flag = factor.option(engine);
+pub fn option_word(factor: &Factor, level: &Setting) -> Option<String> {
+    let flag = factor.option();
     match level.value.as_str() {
         "" => None,
         size if factor.role == Role::Group => Some(format!("{flag}={}={size}", factor.name)),
@@ -148,7 +129,6 @@ fn planned(
     }
     let engine = settings.iter().find(|(factor, _)| factor.role == Role::Engine);
     run.engine = engine.and_then(|(_, level)| Engine::named(&level.value)).unwrap_or(experiment.engine);
-    let mut words = Vec::new();
     for (factor, level) in settings {
         if let Some(level) = experiment.design.levels(&factor.name).and_then(|all| all.find(&level.name)) {
             run.levels.insert(factor.name.clone(), level.to_string());
@@ -162,23 +142,17 @@ fn planned(
                 } else {
                     factor.name.replace('-', "_")
                 };
-                match option_word(run.engine, factor, level) {
-                    Some(word) => {
-                        words.push(word.clone());
-                        run.spellings.push((key, word));
-                    }
-                    // In the identifiers of stored runs, `jit = false` is the same as no key.
-                    None if key == "jit" && level.is_boolean && run.engine == Engine::Sim => {
-                        words.push("--jit=off".to_owned());
-                    }
-                    None => {}
-                }
+                // The simulator's default isn't off, so leaving the option out wouldn't do.
+                let is_jit = key == "jit" && level.is_boolean && run.engine == Engine::Sim;
+                let word = option_word(factor, level).or_else(|| is_jit.then(|| "--jit=off".to_owned()));
+                run.spellings.extend(word.map(|word| (key, word)));
             }
             Role::Engine => {}
             Role::Together => unreachable!("its levels have been replaced by what they set"),
         }
     }
     run.program = programs.get(&run.app).cloned().unwrap_or_default();
+    let words = run.spellings_of(|_| true).map(str::to_owned).collect();
     run.task = Arc::new(parse(&run, words));
     run
 }
@@ -188,9 +162,6 @@ impl Default for PlannedRun {
         PlannedRun {
             engine: Engine::default(),
             seed: 0,
-            seeding: Seeding::default(),
-            has_plain_seed: false,
-            repeated_release: None,
             levels: Combination::default(),
             app: PathBuf::new(),
             program: Arc::default(),
@@ -220,49 +191,25 @@ impl PlannedRun {
         self.spellings.iter().filter(move |(key, _)| is_wanted(key)).map(|(_, spelling)| spelling.as_str())
     }
 
-    /// The seed that the engine gets.
-    pub fn engine_seed(&self) -> Seed {
-        let plain = self.seeding.seed(self.seed);
-        if self.has_plain_seed { plain } else { plain.independent() }
-    }
-
-    /// The same run on these machines and with this seeding.
-    pub fn on(&self, machines: Option<String>, seeding: Seeding) -> PlannedRun {
-        PlannedRun { machines, seeding, ..self.clone() }
+    /// The same run on these machines.
+    pub fn on(&self, machines: Option<String>) -> PlannedRun {
+        PlannedRun { machines, ..self.clone() }
     }
 
     /// Names the run before it is known which files it loads. Two names of a level can give the same key.
     pub fn key(&self) -> String {
-        self.id_with(&self.program.main, self.program.copies)
+        self.id(&self.program.main)
     }
 
-    /// The identifier of the run, if the files that it has loaded have this hash.
+    /// The identifier of the run, if the files that it has loaded have this hash. It includes the release, so a run never takes
+    /// the place of one that another release has stored.
     pub fn id(&self, program: &str) -> String {
-        self.id_with(program, self.program.copies)
-    }
-
-    /// The identifiers that it can have. `versions` are the known hashes of programs with its main file.
-    pub fn candidates(&self, versions: &[String]) -> Vec<Candidate> {
-        let earlier = self.program.earlier.iter().map(|(hash, copies)| self.id_with(hash, *copies));
-        let mut all: Vec<Candidate> = earlier.map(|id| Candidate { id, is_earlier: true }).collect();
-        for id in versions.iter().map(|hash| self.id(hash)) {
-            if all.iter().all(|known| known.id != id) {
-                all.push(Candidate { id, is_earlier: false });
-            }
-        }
-        all
-    }
-
-    /// Stored runs of all releases are found by this formula, so it can only grow.
-    fn id_with(&self, program: &str, copies: usize) -> String {
-        let seed: Seed = self.seeding.seed(self.seed);
-        let mut decides = vec![self.engine.command().to_owned(), program.to_owned(), seed.to_string()];
+        let mut decides = vec![format!("{RELEASE} {} {program}", self.engine.command())];
+        decides.push(format!("copy {} seed {}", self.program.copies, self.seed));
         decides.extend(self.spellings_of(|_| true).map(str::to_owned));
         decides.extend_from_slice(&self.arguments);
-        decides.extend((!seed.seeding.is_unnamed()).then(|| format!("seeding {}", seed.seeding)));
         decides.extend(self.machines.as_ref().map(|machines| format!("machines {machines}")));
-        let id = sha256(decides.join("\0"))[..16].to_owned();
-        if copies == 0 { id } else { sha256(format!("{id} {copies}"))[..16].to_owned() }
+        sha256(decides.join("\0"))[..16].to_owned()
     }
 }
 
@@ -314,8 +261,7 @@ mod tests {
             ..Experiment::default()
         };
         experiment.design = Design::of(&experiment.factors);
-        let runs =
-            all_runs(&experiment, &Programs::new(), Seeding::default(), &|_, _| Task::Invalid(String::new()));
+        let runs = all_runs(&experiment, &Programs::new(), &|_, _| Task::Invalid(String::new()));
         let plain = |run: &PlannedRun| {
             (
                 Vec::from_iter(run.spellings_of(|_| true)).join(" "),

@@ -83,7 +83,7 @@ impl Loaded {
             let instances = beside.and_then(|&(instances, own)| {
                 // Within levels that change together, the size is that of the level.
                 let size = if instances.levels.len() > 1 { extreme.copied().unwrap_or(own) } else { own };
-                option_word(engine, instances, size)
+                option_word(instances, size)
             });
             let mut words = ["splay", engine.command(), "app.lua"].map(str::to_owned).to_vec();
             words.extend(instances);
@@ -97,7 +97,7 @@ impl Loaded {
                     || (factor.name == "garbage" && may_share_state(other))
             };
             let needed = example.options.iter().filter(|(other, _)| is_needed(other));
-            words.extend(needed.filter_map(|(other, level)| option_word(engine, other, level)));
+            words.extend(needed.filter_map(|(other, level)| option_word(other, level)));
             // A level that needs another key was checked with all of them.
             let Ok(task) = self.cli.parse(&self.with_inputs(words)) else { continue };
             if let Err(failure) = task.check() {

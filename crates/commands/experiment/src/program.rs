@@ -3,8 +3,6 @@
 //! A stored run is named after everything that decides it, including the hash of the Lua files that it loaded. Those files are
 //! known only afterwards, so the store lists the hashes that it has seen for each main file, and a planned run tries them all.
 
-mod earlier;
-
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,8 +10,6 @@ use std::sync::Arc;
 use splay_common::failure::Failure;
 use splay_common::{shipped, snapshot};
 use splay_engines::report::loaded_program::sha256;
-
-pub use earlier::own_files as files_of_earlier_run;
 
 pub type Programs = BTreeMap<PathBuf, Arc<Program>>;
 
@@ -26,8 +22,6 @@ pub struct Program {
     /// How many programs before it in the experiment have the same main file. Copies in other folders can find other files
     /// there, so they share no runs.
     pub copies: usize,
-    /// The hashes that releases up to 0.4.0 gave it, each with its number of copies.
-    pub earlier: Vec<(String, usize)>,
 }
 
 /// Reads the programs of an experiment, which are in the order of its file.
@@ -42,13 +36,7 @@ pub fn read_all(apps: &[&Path]) -> Result<Programs, Failure> {
         };
         let main = main[..16].to_owned();
         let copies = programs.values().filter(|other| other.main == main).count();
-        let mut earlier = Vec::new();
-        for hash in earlier::hashes(app, &source) {
-            let has_it = |other: &&Arc<Program>| other.earlier.iter().any(|(known, _)| *known == hash);
-            let copies = programs.values().filter(has_it).count();
-            earlier.push((hash, copies));
-        }
-        programs.insert(app.to_path_buf(), Arc::new(Program { source, main, copies, earlier }));
+        programs.insert(app.to_path_buf(), Arc::new(Program { source, main, copies }));
     }
     Ok(programs)
 }

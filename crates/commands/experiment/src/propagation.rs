@@ -107,9 +107,10 @@ impl<'a> Propagation<'a> {
         let is_group = |group: &&str| self.record.figures.contains_key(&format!("{ENGINE}{group}/{LIVE}"));
         let group = split_group(measure).0.filter(is_group);
         let measure = if group.is_some() { split_group(measure).1 } else { measure };
-        let sessions = self.sessions.as_deref().ok_or(
-            "an earlier release made it, and didn't record when its nodes were up; repeat it with --refresh",
-        )?;
+        let sessions = self
+            .sessions
+            .as_deref()
+            .ok_or("it didn't record when its nodes were up; `splay experiment run` measures it again")?;
         let end = nanoseconds(metrics::seconds_after(&self.record.figures, Duration::ZERO));
         let within = self.within.map(|time| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
         let is_real = self.record.engine != Engine::Sim;

@@ -1,18 +1,15 @@
-//! Which SPLAY made a run. An upgrade never invalidates stored runs, so every report says when they come from another one.
+//! Which SPLAY made a run. Every report says when its runs come from another release or build.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 use splay_common::shipped;
 use splay_engines::report::loaded_program::sha256;
-use splay_engines::sim::release;
 use splay_runtime::registry;
 
 use crate::row::RunRecord;
 
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
-
-const REMEDY: &str = "`splay experiment run --refresh` measures them again";
 
 /// The SPLAY that is running.
 #[derive(Debug, Default)]
@@ -71,24 +68,12 @@ impl Build {
         let mut warnings = Vec::new();
         for (maker, runs) in others {
             let count = runs.len();
-            warnings.push(if release::has_earlier_model(&runs[0].version) {
-                format!("warning: {maker} made {count} of these runs, with a different network model and different seeds; {REMEDY}")
-            } else if runs[0].version != RELEASE {
-                format!(
-                    "note: {maker} made {count} of these runs. SPLAY's own code has changed since, and their metrics follow \
-                     today's definitions; {REMEDY}"
-                )
+            let remedy = if runs[0].version == RELEASE {
+                "`splay experiment run --refresh` measures them again"
             } else {
-                format!("note: {maker} made {count} of these runs; {REMEDY}")
-            });
-        }
-        if records.iter().any(|record| release::has_earlier_links(&record.version)) {
-            warnings.push("note: releases before 0.6.0 gave wrong times on busy bandwidth-limited links, and for reliable links on a \
-                 busy CPU".to_owned());
-        }
-        if records.iter().any(|record| release::has_earlier_queues(&record.version)) {
-            warnings.push("note: releases before 0.7.0 gave wrong results with --cpu-model, changing rates, FIFO queues, equal \
-                 paths and latencies below 50 µs".to_owned());
+                "`splay experiment run` measures them again, and keeps these"
+            };
+            warnings.push(format!("note: {maker} made {count} of these runs; {remedy}"));
         }
         let succeeded = || records.iter().filter(|record| record.succeeded());
         if are_mixed(succeeded()) {

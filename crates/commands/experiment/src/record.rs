@@ -173,7 +173,7 @@ pub fn store_run(
         record.results = Some(simulation.results);
     }
     record.figures = metrics::of_run(&results, summary);
-    record.counted = parts::counted(&results, summary);
+    record.counted = parts::counted(summary);
     if status == 0 {
         for name in ONLY_OF_FAILED_RUNS.into_iter().chain([loaded_program::FOLDER, ERRORS, OPENED_FILES]) {
             let _ = fs::remove_file(results.join(name)).or_else(|_| fs::remove_dir_all(results.join(name)));

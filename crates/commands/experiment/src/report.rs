@@ -53,15 +53,6 @@ pub struct Report<'a> {
     pub warnings: Vec<String>,
     /// Whether remarks about plots and references are left out.
     pub is_silent: bool,
-    pub scaling: Scaling,
-}
-
-/// The columns that tables scale. The archives of earlier releases are checked against the tables that those wrote.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Scaling {
-    Nothing,
-    Bytes,
-    All,
 }
 
 impl Report<'_> {

@@ -30,7 +30,7 @@ pub struct RunRecord {
     /// Hash of the samples, and of what `math.random` gave. Earlier versions have none.
     #[serde(default)]
     pub results: Option<String>,
-    /// Version of this command.
+    /// The release that made it.
     pub version: String,
     /// The command that repeats the run.
     pub command: Vec<String>,
@@ -90,7 +90,7 @@ pub struct RunRecord {
     pub site: Option<String>,
 }
 
-/// Version of the definitions of metrics. The store computes the metrics of runs with an earlier version again.
+/// Version of the definitions of metrics. The metrics of runs with an earlier version are computed again when they are read.
 pub const DEFINITIONS: u32 = 5;
 
 impl RunRecord {

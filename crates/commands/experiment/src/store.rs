@@ -12,13 +12,14 @@ use splay_common::pool::own_command;
 use splay_files::staleness::WorkingFolder;
 use splay_machines::OPENED_FILES;
 use splay_reporters::results::{self, ReadError};
-use splay_reporters::summary::Summary;
 
-use crate::plan::{Candidate, PlannedRun};
-use crate::provenance::Build;
-use crate::row::{DEFINITIONS, RunRecord};
+use crate::integrity;
+use crate::plan::PlannedRun;
+use crate::provenance::{Build, RELEASE};
+use crate::releases::upgrade::upgrade;
+use crate::releases::{OtherReleases, numbers};
+use crate::row::RunRecord;
 use crate::session::Session;
-use crate::{integrity, metrics};
 
 /// The folder of an experiment.
 #[derive(Debug)]
@@ -29,8 +30,14 @@ pub struct Store {
     pub build: Build,
     /// By main file: the names in [`Store::versions_folder`].
     versions: Mutex<BTreeMap<String, Vec<String>>>,
+    /// `None`: the store hands out this release's runs. Otherwise it hands out the sweep as the named release left it, which
+    /// includes any runs that it reused from earlier ones.
+    pub release: Option<String>,
+    other_releases: OnceLock<OtherReleases>,
     /// The runs whose files this process has already checked.
     intact: Mutex<BTreeSet<String>>,
+    /// The runs of other releases that this process has already upgraded.
+    upgraded: Mutex<BTreeMap<String, RunRecord>>,
 }
 
 impl Store {
@@ -38,7 +45,8 @@ impl Store {
     pub fn new(runs: &Path, name: &str) -> Store {
         let folder = runs.join("experiments").join(name);
         let (session, working_folder, build, versions, intact) = Default::default();
-        Store { folder, session, working_folder, build, versions, intact }
+        let (release, other_releases, upgraded) = Default::default();
+        Store { folder, session, working_folder, build, versions, release, other_releases, intact, upgraded }
     }
 
     /// The command of a process that runs in the working folder, and leaves the list of its inputs in `folder`.
@@ -116,11 +124,11 @@ impl Store {
     }
 
     /// The identifiers that a run can have here.
-    pub fn candidates(&self, run: &PlannedRun) -> Vec<Candidate> {
+    fn possible_ids(&self, run: &PlannedRun) -> Vec<String> {
         let mut versions = self.versions.lock().unwrap_or_else(PoisonError::into_inner);
-        run.candidates(
-            versions.entry(run.program.main.clone()).or_insert_with(|| names_in(&self.versions_folder(run))),
-        )
+        let hashes =
+            versions.entry(run.program.main.clone()).or_insert_with(|| names_in(&self.versions_folder(run)));
+        hashes.iter().map(|hash| run.id(hash)).collect()
     }
 
     /// Puts a whole run in its place. It replaces a run that is there, unless that one `counts`.
@@ -163,8 +171,30 @@ impl Store {
     }
 
     /// The records of all runs, without the damaged ones. See [`Store::refuse_damaged_records`].
-    pub fn readable_records(&self) -> Vec<RunRecord> {
+    pub fn all_records(&self) -> Vec<RunRecord> {
         self.ids().iter().filter_map(|id| self.read_record(id).ok()).collect()
+    }
+
+    /// The same, for the selected [release](Store::release) only.
+    pub fn readable_records(&self) -> Vec<RunRecord> {
+        self.all_records().into_iter().filter(|record| self.is_selected(record)).collect()
+    }
+
+    fn is_selected(&self, record: &RunRecord) -> bool {
+        match &self.release {
+            None => record.version == RELEASE,
+            Some(release) => record.version != RELEASE && numbers(&record.version) <= numbers(release),
+        }
+    }
+
+    /// The records that other releases have for a run, on any machines. The best match comes last.
+    pub fn of_other_releases(&self, run: &PlannedRun) -> Vec<RunRecord> {
+        let read = || {
+            let mut records = self.all_records();
+            records.retain(|record| record.version != RELEASE);
+            OtherReleases::new(self, records)
+        };
+        self.other_releases.get_or_init(read).matching(self, run)
     }
 
     /// Fails if any run has lost its record, which alone says what the run belongs to.
@@ -195,13 +225,18 @@ impl Store {
         names_in(&self.folder.join("runs"))
     }
 
-    /// The readable records of a run with any version of its modules and files.
+    /// The readable records of a run with any version of its modules and files. The best one comes last: if several builds have
+    /// made one, that's this build's, or else the latest.
     pub fn stored(&self, run: &PlannedRun) -> Vec<RunRecord> {
-        // A record of an earlier release does not list its modules. Only its own kind of hash shows that they are the present ones.
-        let read = |one: Candidate| {
-            self.read_record(&one.id).ok().filter(|record| one.is_earlier || record.build.is_some())
-        };
-        self.candidates(run).into_iter().filter_map(read).collect()
+        if self.release.is_some() {
+            let mut records = self.of_other_releases(run);
+            records.retain(|record| self.is_selected(record) && record.machines == run.machines);
+            return records;
+        }
+        let mut records: Vec<RunRecord> =
+            self.possible_ids(run).iter().filter_map(|id| self.read_record(id).ok()).collect();
+        records.sort_by_key(|record| (self.build.has_made(record), record.finished_at as u64));
+        records
     }
 
     /// Names the file that has made a stored run out of date.
@@ -224,21 +259,18 @@ impl Store {
         self.find(run).ok()?
     }
 
-    /// The record of a run whose input files have not changed. If several builds have made one, it is this build's, or else the
-    /// latest. The error names a file of the run that is missing or damaged. See [`Store::refresh`].
+    /// The best record of a run whose input files have not changed. The error names a file of the run that is missing or damaged.
+    /// See [`Store::refresh`].
     pub fn find(&self, run: &PlannedRun) -> Result<Option<RunRecord>, ReadError> {
         let mut records = self.stored(run);
         records.retain(|record| {
             !record.is_spoiled && record.read_files.first_change(&run.app, &self.working_folder).is_none()
         });
-        let rank = |record: &RunRecord| {
-            (self.build.has_made(record), record.finished_at as u64, record.version.clone())
-        };
-        let best = records.into_iter().max_by_key(rank);
-        if !best.as_ref().is_some_and(|record| self.build.has_made(record)) {
+        let best = records.pop();
+        if self.release.is_none() && !best.as_ref().is_some_and(|record| self.build.has_made(record)) {
             // A damaged record may have been the better one.
-            for candidate in self.candidates(run) {
-                self.check_record(&candidate.id)?;
+            for id in self.possible_ids(run) {
+                self.check_record(&id)?;
             }
         }
         let Some(mut record) = best else { return Ok(None) };
@@ -248,18 +280,18 @@ impl Store {
             integrity::check(&folder, &record)?;
             intact().insert(record.id.clone());
         }
-        let path = folder.join("run.json");
-        if record.definitions < DEFINITIONS {
-            record.definitions = DEFINITIONS;
-            let summary = Summary::read_if_present(&folder)?;
-            record.figures = metrics::of_run(&folder, summary.as_ref());
-            record.counted = crate::parts::counted(&folder, summary.as_ref());
-            // Without a place for them, they are computed each time.
-            let _ = serde_json::to_vec_pretty(&record).map(|text| self.write(&path, &text));
+        record.engine = run.engine;
+        if self.release.is_some() {
+            let mut upgraded = self.upgraded.lock().unwrap_or_else(PoisonError::into_inner);
+            if let Some(known) = upgraded.get(&record.id) {
+                record = known.clone();
+            } else {
+                upgrade(&mut record, &folder)?;
+                upgraded.insert(record.id.clone(), record.clone());
+            }
         }
         // The same run may have got other names since.
         record.levels.clone_from(&run.levels);
-        record.engine = run.engine;
         Ok(Some(record))
     }
 
@@ -294,6 +326,7 @@ fn names_in(folder: &Path) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::row::DEFINITIONS;
 
     #[test]
     fn the_first_whole_run_counts() {

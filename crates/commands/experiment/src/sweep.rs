@@ -85,6 +85,11 @@ impl Loaded {
                 print_status(&format!("the stored runs on {} don't count for {machines}", names.join("; ")));
             }
         }
+        if !missing.is_empty() {
+            for release in self.other_releases() {
+                print_status(&format!("the stored runs of release {release} are kept, but not reused"));
+            }
+        }
         if !missing.is_empty() && !options.refresh {
             let (build, records) = (&self.store.build, self.records());
             let makers: BTreeSet<String> = records
@@ -101,7 +106,6 @@ impl Loaded {
     }
 }
 
-/// Runs of releases up to 0.4.0 have no mode of the experiment. They stay, with a warning if their own modes differ.
 fn has_other_mode(run: &PlannedRun, record: &RunRecord) -> bool {
     matches!((run.mode, &record.mode), (Some(wanted), Some(stored)) if wanted.to_string() != *stored)
 }

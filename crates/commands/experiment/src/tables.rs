@@ -47,7 +47,7 @@ pub fn write_all(store: &Store, records: &[RunRecord]) -> Result<(), Failure> {
             let Ok(mut bytes) = fs::read(&part) else { continue };
             let missing = widest - own;
             if !record.succeeded() || missing > 0 {
-                // Earlier versions kept half a row of a run that was killed.
+                // A run that was killed can end with half a row.
                 let mut rows = Vec::new();
                 // The readable part counts.
                 let _ = MultiGzDecoder::new(&bytes[..]).read_to_end(&mut rows);

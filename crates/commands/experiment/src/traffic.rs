@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::Deserialize;
-use splay_model::churn::{ChurnTrace, NodeSession};
 use splay_model::message_kind::{ALL_TRAFFIC, WIRE};
 use splay_reporters::counted::WIRE_BYTES;
 use splay_reporters::summary::Summary;
@@ -53,7 +52,7 @@ fn rows(folder: &Path) -> impl Iterator<Item = Row> {
     parts::read_part(folder, NAME).into_deserialize::<Row>().flatten().chain(wire)
 }
 
-/// Whether a run has traffic.csv. Those on a testbed and those of releases up to 0.3.0 have none.
+/// Whether a run has traffic.csv.
 pub fn is_counted(folder: &Path) -> bool {
     folder.join(format!("{NAME}.gz")).exists()
 }
@@ -114,18 +113,7 @@ pub fn metrics(folder: &Path, summary: &Summary, messages: Option<f64>) -> Vec<(
         add(&format!("{group}/"), totals.mean_live, totals.sent_bytes, totals.calls_made, own);
     }
     sums.extend(drops::sums(folder, summary));
-    let live = summary.mean_live.or_else(|| mean_of_trace(folder, summary));
     let usage = summary.usage.fields;
-    add("", live.unwrap_or(summary.instances.into()), usage.sent_bytes, usage.calls_made, sums);
+    add("", summary.mean_live.unwrap_or(summary.instances.into()), usage.sent_bytes, usage.calls_made, sums);
     metrics
-}
-
-/// The mean number of live nodes in a run with churn of a release up to 0.3.0.
-fn mean_of_trace(folder: &Path, summary: &Summary) -> Option<f64> {
-    let trace = ChurnTrace::parse(&std::fs::read_to_string(folder.join("churn.trace")).ok()?).ok()?;
-    let end = Some(summary.duration_seconds).filter(|end| *end > 0.0)?;
-    let length = |session: &NodeSession| {
-        session.end.map_or(end, |(at, _)| at.as_secs_f64().min(end)) - session.start.as_secs_f64().min(end)
-    };
-    Some(trace.lines().iter().flatten().map(length).sum::<f64>() / end)
 }

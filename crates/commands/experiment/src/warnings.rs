@@ -12,7 +12,6 @@ use splay_common::snapshot::{self, Change};
 use splay_engines::sim::args::DEFAULT_TIME_LIMIT;
 use splay_model::message_kind;
 use splay_model::quantity::counted;
-use splay_model::seed::Seeding;
 use splay_reporters::results::ReadError;
 use splay_reporters::summary::Summary;
 
@@ -64,6 +63,7 @@ impl Loaded {
                 ));
             }
         }
+        self.note_other_releases(records, &mut all);
         self.note_machines(records, &mut all);
         self.warn_of_processors(records, &mut all)?;
         self.warn_of_modes(records, &mut all)?;
@@ -84,6 +84,17 @@ impl Loaded {
         warn_of_equal_samples(records, &mut all);
         warn_of_idle_factors(records, &mut all);
         Ok(all)
+    }
+
+    /// Names the releases whose runs these records leave out.
+    fn note_other_releases(&self, records: &[RunRecord], notes: &mut Vec<String>) {
+        for release in self.other_releases() {
+            if records.iter().all(|record| record.version != release) {
+                notes.push(format!(
+                    "note: the runs of release {release} are left out; `show` and `pack` use them with --release {release}"
+                ));
+            }
+        }
     }
 
     /// Names the files that were edited after the sweep had first read them.
@@ -142,15 +153,6 @@ impl Loaded {
                 "{} has no figures.lua beside it; the key `figures` names one file for all programs",
                 shipped::argument_of(app)
             ));
-        }
-    }
-
-    pub fn warn_of_earlier_seeding(&self) {
-        if self.seeding == Seeding::V1 {
-            print_status(
-                "warning: the stored runs have --seeding 1, whose random numbers are not all independent; \
-                 `splay experiment run` with --seeding 2 runs them again",
-            );
         }
     }
 

@@ -9,7 +9,7 @@ use ipnet::Ipv4Net;
 
 use crate::detached_plan::{self, Plan};
 use crate::identity::{AllocatedNodes, IN_NETWORK, Identity};
-use crate::providers::{Provider, Submitter, slurm};
+use crate::providers::{Provider, Submitter};
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct MachineArgs {
@@ -102,7 +102,7 @@ impl Target {
     pub fn identity(&self, network: &NetworkArgs) -> Identity {
         let mut identity = self.resolved().identity().clone();
         if let Some(network) = network.network {
-            let names = [Some(&mut identity.name), identity.resolved.as_mut(), identity.former_name.as_mut()];
+            let names = [Some(&mut identity.name), identity.resolved.as_mut()];
             for name in names.into_iter().flatten() {
                 *name += &format!("{IN_NETWORK}{network}");
             }
@@ -112,42 +112,8 @@ impl Target {
 
     /// Whether an identity has everything that this text spells out. That can be decided far from the cluster.
     pub fn describes(&self, identity: &str) -> bool {
-        let parsed = EarlierName::parse(identity).map(|earlier| earlier.target.requested.words().join(" "));
-        let known: Vec<&str> = parsed.as_deref().unwrap_or(identity).split(' ').collect();
+        let known: Vec<&str> = identity.split(' ').collect();
         self.requested.words().iter().flat_map(|word| word.split(' ')).all(|word| known.contains(&word))
-    }
-}
-
-/// A name under which releases up to 0.6.0 stored runs on a cluster. It's the text of `--on`, which may leave out where they ran.
-pub struct EarlierName {
-    target: Target,
-    network: NetworkArgs,
-    stored: String,
-}
-
-impl EarlierName {
-    pub fn parse(stored: &str) -> Option<EarlierName> {
-        let split = stored
-            .rsplit_once(IN_NETWORK)
-            .and_then(|(text, network)| Some((text, Some(network.parse().ok()?))));
-        let (text, network) = split.unwrap_or((stored, None));
-        let target = Target::parse(Some(text).filter(|text| !text.starts_with("ssh"))?).ok()?;
-        Some(EarlierName { target, network: NetworkArgs { network }, stored: stored.to_owned() })
-    }
-
-    /// Whether the text means these machines today.
-    pub fn means(&self, identity: &str) -> bool {
-        match Plan::own() {
-            // Only the user's machine has the tools and the environment that give the text its meaning.
-            Some(plan) => plan.stored_as.contains(&self.stored),
-            None => self.target.identity(&self.network).name == identity,
-        }
-    }
-
-    /// The size of the allocation that this command runs in, if the text means that allocation.
-    pub fn allocated_nodes(&self) -> Option<usize> {
-        let is_plain = matches!(&self.target.requested, Provider::Slurm(options) if options.is_empty());
-        if is_plain { slurm::Job::current()?.node_count() } else { None }
     }
 }
 
@@ -180,24 +146,13 @@ mod tests {
     #[test]
     fn a_text_describes_the_machines_that_have_all_it_spells_out() {
         let describes = |text: &str, identity| text.parse::<Target>().unwrap().describes(identity);
-        for identity in ["slurm cluster=lab partition=big nodes=3 in 10.0.0.0/8", "slurm:-N 3 -p big -t 5"] {
-            for text in ["slurm", "slurm:-N 3 -t 1", "slurm:-pbig --nodes=3"] {
-                assert!(describes(text, identity), "{text}, {identity}");
-            }
-            for text in ["slurm:-N 30", "slurm:-N 3 -p debug", "kubernetes", "ssh:a"] {
-                assert!(!describes(text, identity), "{text}, {identity}");
-            }
+        let identity = "slurm cluster=lab partition=big nodes=3 in 10.0.0.0/8";
+        for text in ["slurm", "slurm:-N 3 -t 1", "slurm:-pbig --nodes=3"] {
+            assert!(describes(text, identity), "{text}");
+        }
+        for text in ["slurm:-N 30", "slurm:-N 3 -p debug", "kubernetes", "ssh:a"] {
+            assert!(!describes(text, identity), "{text}");
         }
         assert!(describes("ssh:b,a", "ssh:a,b in 10.0.0.0/8") && !describes("ssh:a", "ssh:a,b"));
-    }
-
-    #[test]
-    fn only_the_text_of_an_option_is_an_earlier_name() {
-        for name in ["slurm", "slurm in 10.0.0.0/8", "slurm:-N 3", "kubernetes:--pods 2"] {
-            assert!(EarlierName::parse(name).is_some(), "{name}");
-        }
-        for name in ["slurm nodes=1", "kubernetes pods=3 server=https://a:1", "ssh:a,b", "laptop"] {
-            assert!(EarlierName::parse(name).is_none(), "{name}");
-        }
     }
 }

@@ -106,8 +106,6 @@ pub struct Plan {
     pub keep: Duration,
     /// What `--on` has meant on the user's machine.
     pub machines: Identity,
-    /// The names that this sweep's stored runs have for them.
-    pub stored_as: Vec<String>,
     pub reach: Reach,
     pub inputs: Vec<Input>,
     /// The names of the user's environment variables that the command doesn't inherit. Their values may be secret.

@@ -19,8 +19,6 @@ pub struct Identity {
     pub name: String,
     /// The same, with the destinations in place of SSH names. `None`: only the name is known.
     pub resolved: Option<String>,
-    /// The name that release 0.7.0 gave the same request.
-    pub former_name: Option<String>,
     /// The Slurm partitions that the user has asked for, as opposed to the default one.
     pub partition: Option<String>,
     /// The latest Slurm allocation, once there has been one.
@@ -70,12 +68,6 @@ impl Identity {
             }
             _ => true,
         }
-    }
-
-    /// Whether the name says something about the machines that the former name didn't.
-    pub fn says_more_than_before(&self) -> bool {
-        let Some(former) = &self.former_name else { return false };
-        self.name.split(' ').any(|word| !former.split(' ').any(|known| known == word))
     }
 }
 

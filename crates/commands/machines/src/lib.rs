@@ -21,7 +21,7 @@ mod shell;
 mod splayds;
 mod tunnel;
 
-pub use args::{EarlierName, MachineArgs, NetworkArgs, Target};
+pub use args::{MachineArgs, NetworkArgs, Target};
 pub use identity::{Grant, Identity};
 pub use machines::Servers;
 pub use messages::{ERRORS, OPENED_FILES, ReturnedFiles};

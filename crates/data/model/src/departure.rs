@@ -56,6 +56,8 @@ pub enum DepartureKind {
     UnusedRule,
     /// A rule or a name stands for nodes that its author may not have meant.
     Targets,
+    /// The release that made a stored run is known to have got something wrong, or to have recorded too little.
+    Release,
     /// A limit of the sandbox refused something.
     Limit,
     /// One of SPLAY's own bounds has changed the run, or weakened a check.

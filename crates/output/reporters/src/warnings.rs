@@ -103,7 +103,10 @@ pub fn is_prominent(departure: &Departure) -> bool {
     departure.severity > Severity::Note
         || matches!(
             departure.kind,
-            DepartureKind::Targets | DepartureKind::SameRandomNumbers | DepartureKind::DroppedMessages
+            DepartureKind::Targets
+                | DepartureKind::Release
+                | DepartureKind::SameRandomNumbers
+                | DepartureKind::DroppedMessages
         )
 }
 

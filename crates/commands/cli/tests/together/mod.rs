@@ -86,6 +86,6 @@ mod long {
             Outcome::of(check).ended(0);
         }
         splay(&workspace, "experiment pack", &[&file]).ended(0);
-        splay(&workspace, "experiment verify evaluation.tar.gz --runs 1", &[]).ended(0);
+        splay(&workspace, "experiment verify evaluation.tar.gz --count 1", &[]).ended(0);
     }
 }

@@ -4,14 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
 use splay_common::failure::{Failure, print_status};
-use splay_common::program_files::{files_below, read_file};
+use splay_common::program_files::{ProgramFiles, files_below, read_file};
 use splay_common::shell::shell_line;
 use splay_files::bundled::path_in_apps;
 use splay_files::paths::without_parents;
 use splay_files::snapshot;
 
 use crate::loaded::Loaded;
-use crate::program::files_of_earlier_run;
 use crate::{reference, user_metrics};
 
 /// The user's files. All paths are those in the archive.
@@ -87,11 +86,13 @@ fn named_files(loaded: &Loaded, file: &Path) -> Result<(Vec<PathBuf>, Vec<PathBu
         }
         own.push(app.to_owned());
         let mut seen = BTreeSet::new();
-        for (run, record) in
+        for (_, record) in
             loaded.finished().filter(|(run, record)| run.app == app && seen.insert(record.program.clone()))
         {
             if record.build.is_none() {
-                own.extend(files_of_earlier_run(app, &run.program.source, &record.program));
+                // The record doesn't list the modules, so the archive gets those that the program requires now.
+                let names = ProgramFiles::load(app)?.files.into_keys();
+                own.extend(names.map(|name| app.with_file_name(name)).filter(|file| file.is_file()));
             } else if path_in_apps(app).is_some() {
                 own.extend(
                     record.shipped.keys().map(|path| app.with_file_name(path)).filter(|file| file.is_file()),

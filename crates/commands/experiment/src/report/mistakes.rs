@@ -13,7 +13,7 @@ use crate::statistic::Statistic;
 use crate::{counted, traffic};
 
 const NEEDS_TRAFFIC: &str =
-    "is not counted in runs of releases up to 0.3.0, nor on a testbed of releases up to 0.4.0";
+    "needs traffic.csv, which the stored runs lack; `splay experiment run` measures them again";
 
 impl Report<'_> {
     /// Plots and tables of something that no run has: the line of each, and what is wrong. `who` begins the message: "no run measures".
@@ -116,9 +116,7 @@ impl Report<'_> {
         }
         let bare = name.trim_start_matches(metrics::ENGINE);
         if is_processor_metric(bare) && (!bare.contains('/') || metrics::group_of(bare, &names).is_some()) {
-            return Err(format!(
-                "{who} `{name}`, which needs live nodes, release 0.7.0 and at most 100,000 instances"
-            ));
+            return Err(format!("{who} `{name}`, which needs live nodes and at most 100,000 instances"));
         }
         let measure = Statistic::split(name).map_or(name, |(measure, _)| measure);
         let is_empty = metrics::measures_in(&names).contains(measure) && !names.contains(measure);

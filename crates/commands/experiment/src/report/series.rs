@@ -4,7 +4,6 @@ use std::borrow::Cow;
 
 use splay_chart::{Chart, ChartAxis, Line, Panel, Source, Style, data_unit, number};
 use splay_common::failure::Failure;
-use splay_engines::sim::release::has_earlier_links;
 
 use super::sites::SiteRequest;
 use super::view::View;
@@ -257,12 +256,6 @@ impl View<'_> {
             lines.filter(|line| line.points.is_empty() && !line.name.is_empty() && plot.metrics().is_empty())
         {
             warnings.push(format!("the line `{}` has no samples", line.name));
-        }
-        let has_host_time = |run: &&RunRecord| run.recording.is_some() && has_earlier_links(&run.version);
-        if self.series == Some(Series::Counter("cpu_seconds")) && self.records.iter().any(has_host_time) {
-            warnings.push(
-                "in runs from before release 0.6.0, `cpu_seconds` is the simulator's own CPU time".to_owned(),
-            );
         }
         warnings.extend(self.incomplete_means(chart));
         warnings

@@ -248,16 +248,15 @@ impl Report<'_> {
         match (request.only_site(), counters.iter().find(is_missing)) {
             _ if runs.count() == 0 => Ok(()),
             _ if sites.is_empty() => {
-                Err("no run has sites: set `topology`, or add --refresh if an earlier release made the runs"
-                    .to_owned())
+                Err("no run has sites: set `topology`, and run the experiment again".to_owned())
             }
             (Some(site), _) if !sites.contains(site) => Err(format!(
                 "`only` selects nothing: no run has the site `{site}` (their sites: {})",
                 listed(&sites)
             )),
-            (_, Some(name)) => Err(format!(
-                "no run has counted `{name}` by site, which needs release 0.7.0 and at most 100,000 instances"
-            )),
+            (_, Some(name)) => {
+                Err(format!("no run has counted `{name}` by site, which needs at most 100,000 instances"))
+            }
             _ => Ok(()),
         }
     }
@@ -274,7 +273,7 @@ fn listed(sites: &BTreeSet<&str>) -> String {
 }
 
 /// The engine's metrics for the nodes of each site, and for each group within it. They're missing unless the rows add up to the
-/// whole run: earlier releases didn't say how long each node was live, and very large runs don't list all instances.
+/// whole run: very large runs don't list all instances.
 fn engine_metrics(instances: &[Instance], of_run: &Metrics) -> BTreeMap<String, Metrics> {
     let all_live: Option<f64> = instances.iter().map(|instance| instance.live).sum();
     let is_whole = all_live

@@ -6,9 +6,9 @@ use std::time::Duration;
 use splay_chart::number;
 use splay_common::failure::Failure;
 
+use super::Report;
 use super::headings::Heading;
 use super::sites::SiteRequest;
-use super::{Report, Scaling};
 use crate::decimal::product;
 use crate::design::Combination;
 use crate::evaluation::evaluate_again;
@@ -133,7 +133,7 @@ impl Report<'_> {
 
     /// Scales the columns whose numbers would be hard to read. CSV is for scripts, and keeps the numbers as they are.
     fn add_prefixes(&self, means: &mut Means, columns: &[&str], format: Format, notation: Notation) {
-        if format.is_csv() || self.scaling == Scaling::Nothing {
+        if format.is_csv() {
             return;
         }
         let names = self.metric_names();
@@ -145,8 +145,8 @@ impl Report<'_> {
             else {
                 continue;
             };
-            let is_large = self.scaling == Scaling::All && smallest * heading.times >= LARGE;
-            let is_small = self.scaling == Scaling::All && largest < SMALL && notation == Notation::Rounded;
+            let is_large = smallest * heading.times >= LARGE;
+            let is_small = largest < SMALL && notation == Notation::Rounded;
             if is_large || format != Format::Text {
                 heading.add_prefix(metrics::unit_of(name, &names), smallest);
             }

@@ -8,48 +8,42 @@ use flate2::read::{GzDecoder, MultiGzDecoder};
 use splay_common::failure::Failure;
 use splay_common::program_files::read_file;
 use splay_engines::report::loaded_program::sha256;
-use splay_engines::sim::release;
 use splay_reporters::results::read_if_present;
 
-use crate::archive::{ArchivedRun, INDEX, Index, RESULTS, shipped_file};
+use crate::archive::{INDEX, Index, RESULTS, shipped_file};
 use crate::loaded::Loaded;
 use crate::plan::PlannedRun;
-use crate::report::LAST_COLUMNS;
-use crate::row::DEFINITIONS;
+use crate::provenance::{Build, RELEASE};
+use crate::report::{FIXED_COLUMNS, LAST_COLUMNS, columns};
 use crate::store::Store;
 use crate::{parts, tables};
-
-/// Columns before the factors in the runs.csv of release 0.1.0.
-const FIRST_RELEASE_COLUMNS: usize = 7;
-
-/// Later versions of the definitions only changed which counts a run has, so tables follow from them in the same way.
-const FIRST_COMPARABLE_DEFINITIONS: u32 = 4;
 
 /// The results in an archive.
 pub struct Archived {
     pub folder: PathBuf,
-    /// The experiment's file, relative to the folder.
-    pub experiment: PathBuf,
-    /// `None`: release 0.1.0 has made it.
-    pub index: Option<Index>,
+    pub index: Index,
+    /// Names the releases that made the runs and packed them. `None`: this build did all of that.
+    pub other_maker: Option<String>,
     columns: Vec<String>,
-    /// The hashes of the runs' programs.
-    programs: Vec<String>,
     /// Rows of runs.csv by run.
     pub rows: BTreeMap<String, Vec<String>>,
 }
 
 impl Archived {
-    pub fn open(folder: &Path) -> Result<Archived, Failure> {
-        let index: Option<Index> = read_if_present(&folder.join(INDEX))?;
-        if index.as_ref().is_some_and(|index| index.definitions > DEFINITIONS) {
-            let message = format!("{}: this archive was made by a newer version of splay", folder.display());
-            return Err(Failure::Usage(message));
-        }
-        let experiment = match &index {
-            Some(index) => PathBuf::from(&index.experiment),
-            None => experiment_in(folder)?,
+    pub fn open(folder: &Path, build: &Build) -> Result<Archived, Failure> {
+        let mut index = match read_if_present::<Index>(&folder.join(INDEX))? {
+            Some(index) => index,
+            // Release 0.1.0 wrote no index.
+            None => Index {
+                experiment: experiment_in(folder)?,
+                packed_by: "0.1.0".to_owned(),
+                ..Index::default()
+            },
         };
+        // Release 0.2.0 didn't put its number into the index.
+        if index.packed_by.is_empty() {
+            "0.2.0".clone_into(&mut index.packed_by);
+        }
         let path = folder.join(RESULTS).join("runs.csv");
         let failed = |error: csv::Error| Failure::Read { path: path.clone(), source: error.into() };
         let mut reader = csv::Reader::from_path(&path).map_err(failed)?;
@@ -57,17 +51,13 @@ impl Archived {
         let columns = texts(reader.headers().map_err(failed)?);
         let rows = reader.records().map(|row| row.map(|row| (row[0].to_owned(), texts(&row))));
         let rows = rows.collect::<Result<_, _>>().map_err(failed)?;
-        let mut archived =
-            Archived { folder: folder.to_owned(), experiment, index, columns, programs: Vec::new(), rows };
-        let programs: BTreeSet<&str> =
-            archived.rows.keys().filter_map(|run| archived.cell(run, "program")).collect();
-        archived.programs = programs.into_iter().map(str::to_owned).collect();
-        Ok(archived)
+        let other_maker = other_maker(&index, build);
+        Ok(Archived { folder: folder.to_owned(), index, other_maker, columns, rows })
     }
 
     /// The folder in which programs find the files of the archive, as their processes will see it.
     pub fn working_folder(&self) -> Result<Option<PathBuf>, Failure> {
-        let Some(within) = self.index.as_ref().and_then(|index| index.working_folder.as_ref()) else {
+        let Some(within) = &self.index.working_folder else {
             return Ok(None);
         };
         if !within.components().all(|part| matches!(part, Component::Normal(_))) {
@@ -79,56 +69,49 @@ impl Archived {
         created.map(Some).map_err(|source| Failure::Write { path, source })
     }
 
-    /// The release that made a run.
-    pub fn release(&self, run: &str) -> &str {
-        match &self.index {
-            Some(index) => index.releases.get(run).map_or("0.2.0", String::as_str),
-            None => "0.1.0",
-        }
-    }
-
     /// The path under which a run's program saw itself. `None`: it's a bundled application, or the archive doesn't say.
     pub fn program_path(&self, run: &str) -> Option<&Path> {
-        self.index.as_ref()?.program_names.get(run).map(Path::new)
+        self.index.program_names.get(run).map(Path::new)
     }
 
-    pub fn has_earlier_model(&self, run: &str) -> bool {
-        release::has_earlier_model(self.release(run))
-    }
-
-    /// Whether a run counts messages, rather than writes, and has those counts for each instance.
-    pub fn has_present_counts(&self, run: &str) -> bool {
-        !release::counts_writes(self.release(run))
-    }
-
-    pub fn details(&self, run: &str) -> Option<&ArchivedRun> {
-        self.index.as_ref()?.runs.get(run)
-    }
-
-    /// The identifier that a planned run has in the archive.
-    pub fn id_of(&self, run: &PlannedRun) -> Option<String> {
-        // Without checksums, only the hash of the program's files shows that they are those of the runs.
-        let has_checksums = self.index.as_ref().is_some_and(|index| !index.checksums.is_empty());
-        let versions = if has_checksums { &self.programs[..] } else { &[] };
-        let ids = run.candidates(versions).into_iter().map(|candidate| candidate.id);
-        // Two programs can run with the same options.
-        let equal_levels = |id: &String| {
-            run.levels.iter().filter(|(name, level)| self.cell(id, name) == Some(level)).count()
+    /// The identifier that each planned run has in the archive.
+    pub fn ids_of(&self, loaded: &Loaded) -> Vec<Option<String>> {
+        if self.other_maker.is_none() {
+            let programs: BTreeSet<&str> =
+                self.rows.keys().filter_map(|run| self.cell(run, "program")).collect();
+            let id_of = |run: &PlannedRun| {
+                programs.iter().map(|program| run.id(program)).find(|id| self.rows.contains_key(id))
+            };
+            return loaded.planned.iter().map(id_of).collect();
+        }
+        // Identifiers change with the release, but each row also has its run's seed and levels.
+        let factors = loaded.experiment.names();
+        let columns = &columns(&factors, &BTreeSet::new())[FIXED_COLUMNS.len()..];
+        let mut ids = BTreeMap::new();
+        for id in self.rows.keys() {
+            let levels: Vec<_> = columns.iter().map(|column| self.cell(id, column)).collect();
+            ids.insert((self.cell(id, "seed").map(str::to_owned), levels), id);
+        }
+        let id_of = |run: &PlannedRun| {
+            let levels = factors.iter().map(|name| Some(run.levels[*name].as_str())).collect();
+            ids.get(&(Some(run.seed.to_string()), levels)).map(|id| (*id).clone())
         };
-        ids.filter(|id| self.rows.contains_key(id)).max_by_key(equal_levels)
+        loaded.planned.iter().map(id_of).collect()
     }
 
     /// The files that are missing or different from when the archive was packed.
     pub fn altered_files(&self) -> Vec<&str> {
-        let checksums = self.index.iter().flat_map(|index| &index.checksums);
-        let altered = checksums
+        let altered = self
+            .index
+            .checksums
+            .iter()
             .filter(|(path, hash)| self.read(Path::new(path)).map(sha256).ok().as_ref() != Some(hash));
         altered.map(|(path, _)| path.as_str()).collect()
     }
 
     /// The shipped files that the runs of a program have loaded, by their path in apps/.
     pub fn shipped_files(&self, program: &str) -> Result<Vec<(String, Vec<u8>)>, Failure> {
-        let paths = self.index.iter().filter_map(|index| index.shipped.get(program)).flatten();
+        let paths = self.index.shipped.get(program).into_iter().flatten();
         paths.map(|path| Ok((path.clone(), self.read(&shipped_file(program, path))?))).collect()
     }
 
@@ -139,30 +122,19 @@ impl Archived {
         read_file(&self.folder.join(path))
     }
 
-    /// Whether its metrics, tables and plots are those that this version computes, apart from what its runs have counted.
-    pub fn has_present_definitions(&self) -> bool {
-        self.index.as_ref().is_some_and(|index| index.definitions >= FIRST_COMPARABLE_DEFINITIONS)
-    }
-
     pub fn cell(&self, run: &str, column: &str) -> Option<&str> {
         let at = self.columns.iter().position(|name| name == column)?;
         self.rows.get(run)?.get(at).map(String::as_str)
     }
 
     /// The metrics of a run by their names.
-    pub fn figures(&self, loaded: &Loaded, run: &str) -> BTreeMap<&str, f64> {
+    pub fn figures(&self, run: &str) -> BTreeMap<&str, f64> {
         // Metrics are the last columns, apart from those that say where a run comes from.
         let last = self.columns.iter().rev().take_while(|name| LAST_COLUMNS.contains(&name.as_str())).count();
-        let first = match &self.index {
-            Some(index) => self.columns.len().saturating_sub(index.figures.len() + last),
-            None => FIRST_RELEASE_COLUMNS + loaded.experiment.names().len(),
-        };
-        let names: Vec<&str> = match &self.index {
-            Some(index) => index.figures.iter().map(String::as_str).collect(),
-            None => self.columns.iter().skip(first).map(String::as_str).collect(),
-        };
+        let first = self.columns.len().saturating_sub(self.index.figures.len() + last);
+        let names = self.index.figures.iter().map(String::as_str);
         let cells = self.rows.get(run).into_iter().flat_map(|row| row.iter().skip(first));
-        names.into_iter().zip(cells).filter_map(|(name, cell)| Some((name, cell.parse().ok()?))).collect()
+        names.zip(cells).filter_map(|(name, cell)| Some((name, cell.parse().ok()?))).collect()
     }
 
     /// Puts the tables of each run into a folder of its own, as they were when it had ended.
@@ -179,6 +151,23 @@ impl Archived {
     }
 }
 
+fn other_maker(index: &Index, build: &Build) -> Option<String> {
+    let mut releases = BTreeSet::new();
+    if index.packed_by_build.as_ref() != Some(&build.id) {
+        releases.insert(&index.packed_by);
+    }
+    for (id, release) in &index.releases {
+        if index.runs.get(id).is_none_or(|run| run.build != build.id) {
+            releases.insert(release);
+        }
+    }
+    let describe = |release: &String| {
+        let maker = if release == RELEASE { "another build of release" } else { "release" };
+        format!("{maker} {release}")
+    };
+    (!releases.is_empty()).then(|| Vec::from_iter(releases.into_iter().map(describe)).join(" and "))
+}
+
 /// Unpacks an archive and returns the folder that it holds.
 pub fn unpack(archive: &Path, into: &Path) -> Result<PathBuf, Failure> {
     let failed = |source| Failure::Read { path: archive.to_owned(), source };
@@ -190,7 +179,7 @@ pub fn unpack(archive: &Path, into: &Path) -> Result<PathBuf, Failure> {
 }
 
 /// The experiment's file in an archive without an index, relative to its folder.
-fn experiment_in(folder: &Path) -> Result<PathBuf, Failure> {
+fn experiment_in(folder: &Path) -> Result<String, Failure> {
     let entries =
         fs::read_dir(folder).map_err(|source| Failure::Folder { path: folder.to_owned(), source })?;
     let mut files = entries
@@ -199,5 +188,6 @@ fn experiment_in(folder: &Path) -> Result<PathBuf, Failure> {
         .filter(|path| path.extension().is_some_and(|ending| ending == "toml"));
     files
         .next()
+        .map(|path| path.to_string_lossy().into_owned())
         .ok_or_else(|| Failure::NotFound(format!("{}: no experiment file (*.toml)", folder.display())))
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use splay_common::failure::Failure;
 use splay_common::program_files::{files_below, folder_of};
-use splay_common::shipped::{self, released};
+use splay_common::shipped;
 use splay_common::snapshot::{self, Content};
 
 use super::archived::Archived;
@@ -22,13 +22,8 @@ pub fn restore_files(
     loaded: &Loaded,
     archived: &Archived,
     runs: &[(&PlannedRun, &str)],
-    mut bundled: Vec<(String, Vec<u8>)>,
+    bundled: Vec<(String, Vec<u8>)>,
 ) -> Result<(), Failure> {
-    if bundled.is_empty() {
-        // Release 0.4.0 archived no bundled files, and today's don't run on its libraries.
-        let of_release = released::files_of(archived.release(runs[0].1));
-        bundled.extend(of_release.cloned().unwrap_or_default());
-    }
     for (path, source) in &bundled {
         restore(&shipped::path_of(path), Content::Bytes(source))?;
     }

@@ -42,8 +42,6 @@ pub struct Detached<'a> {
     pub runs: &'a Path,
     /// The folders in `runs` that the command continues.
     pub stored: Vec<PathBuf>,
-    /// The names that the runs in those folders have for the machines.
-    pub stored_as: Vec<String>,
 }
 
 impl DetachArgs {
@@ -121,7 +119,6 @@ impl DetachArgs {
             runs: command.runs.to_owned(),
             keep: self.keep,
             machines: command.target.identity(&NetworkArgs::default()),
-            stored_as: command.stored_as.clone(),
             reach,
             inputs,
             unsent_variables,

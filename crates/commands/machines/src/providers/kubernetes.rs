@@ -186,7 +186,6 @@ impl Pods {
     /// Returns pods that no longer depend on the current context, and what they stand for.
     pub fn identify(&self) -> (Pods, Identity) {
         let mut pods = self.in_current_context();
-        let former_name = Some(pods.words().join(" "));
         // `config view --minify` shows the context's cluster, even if `--cluster` names another.
         if let (Some(wanted), None) = (&self.cluster, &self.server) {
             let config = self.configuration(&[]);
@@ -196,7 +195,7 @@ impl Pods {
             pods.server = Some(server.unwrap_or(wanted).to_owned());
         }
         let name = pods.words().join(" ");
-        (pods, Identity { resolved: Some(name.clone()), former_name, ..Identity::named(name) })
+        (pods, Identity { resolved: Some(name.clone()), ..Identity::named(name) })
     }
 
     /// Null if there's no configuration, as inside a pod.

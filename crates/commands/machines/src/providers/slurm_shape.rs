@@ -10,12 +10,9 @@ use super::output_of;
 use super::slurm::{Job, default_cluster};
 use crate::identity::Identity;
 
-/// The options for a job's time and name, with their short forms.
-const TIME_AND_NAME: [&str; 8] =
-    ["--time", "-t", "--time-min", "--begin", "-b", "--deadline", "--job-name", "-J"];
-
-/// Further options that say nothing about the machines. Release 0.7.0 kept them in its names.
-const BOOKKEEPING: &str = "--account -A --acctg-freq --bell --chdir -D --comment --dependency -d --error -e \
+/// The options that say nothing about the machines, with their short forms.
+const BOOKKEEPING: &str = "--time -t --time-min --begin -b --deadline --job-name -J \
+    --account -A --acctg-freq --bell --chdir -D --comment --dependency -d --error -e \
     --export --hold --immediate -I --input -i --kill-command -K --mail-type --mail-user --nice --no-bell \
     --no-kill --no-requeue --open-mode --output -o --priority --profile --qos -q --quiet --requeue --signal \
     --verbose --wait-all-nodes --wckey";
@@ -104,27 +101,17 @@ pub struct Shape {
 
 impl Shape {
     pub fn requested(options: &[String]) -> Shape {
-        let mut shape = Shape::with_bookkeeping(options);
-        shape.drop_bookkeeping();
-        shape
-    }
-
-    fn with_bookkeeping(options: &[String]) -> Shape {
         let mut shape = Shape::default();
         for option in parse_options(options) {
             match option.name.as_str() {
                 "--clusters" | "--cluster" | "-M" => shape.cluster = option.value,
                 "--partition" | "-p" => shape.partition = option.value,
                 "--nodes" | "-N" => shape.nodes = option.value,
-                name if TIME_AND_NAME.contains(&name) => {}
+                name if BOOKKEEPING.split_whitespace().any(|known| known == name) => {}
                 _ => shape.other_options.push(option),
             }
         }
         shape
-    }
-
-    fn drop_bookkeeping(&mut self) {
-        self.other_options.retain(|option| !BOOKKEEPING.split_whitespace().any(|name| name == option.name));
     }
 
     fn of_allocation(job: &Job) -> Shape {
@@ -179,9 +166,7 @@ impl Shape {
 /// Without options, it describes the allocation in which this process runs, if there is one.
 pub fn identify(options: &[String], submitter: Submitter) -> Identity {
     let job = if options.is_empty() { Job::current() } else { None };
-    let mut former = job.as_ref().map_or_else(|| Shape::with_bookkeeping(options), Shape::of_allocation);
-    let mut shape = former.clone();
-    shape.drop_bookkeeping();
+    let mut shape = job.as_ref().map_or_else(|| Shape::requested(options), Shape::of_allocation);
     if let Some(constraint) = job.as_ref().and_then(Job::constraint) {
         shape.add_option(&["-C"], constraint);
     }
@@ -190,12 +175,7 @@ pub fn identify(options: &[String], submitter: Submitter) -> Identity {
     }
     let partition = shape.partition.clone();
     let name = shape.name_with_defaults();
-
-    former.cluster = former.cluster.or_else(|| variable("SALLOC_CLUSTERS"));
-    former.partition =
-        former.partition.or_else(|| variable("SALLOC_PARTITION")).or_else(|| variable("SBATCH_PARTITION"));
-    let former_name = Some(former.name_with_defaults());
-    Identity { resolved: Some(name.clone()), name, former_name, partition, allocated: None }
+    Identity { resolved: Some(name.clone()), name, partition, allocated: None }
 }
 
 fn default_partition() -> Option<String> {

@@ -162,7 +162,6 @@ pub fn identify(names: &[String]) -> (Vec<String>, Identity) {
     }
     let identity = Identity {
         resolved: Some(describe(&Vec::from_iter(first_names.into_keys()))),
-        former_name: Some(describe(names)),
         ..Identity::named(describe(&distinct))
     };
     (distinct, identity)

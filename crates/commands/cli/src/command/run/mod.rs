@@ -68,7 +68,6 @@ fn execute_on(target: &Target, command: &RunCommand, mut task: RunTask) -> Resul
             servers: Servers::All,
             runs,
             stored: Vec::new(),
-            stored_as: Vec::new(),
         });
     }
     let interrupt = Interrupt::listen(|| {})?;
