@@ -87,9 +87,9 @@ end
 ---@field [any] any
 local Layer = {}
 
-local warnings = require "splay.layer_warnings"
 local parts = {
-  lifetime, parameters, require "splay.layer_peers", require "splay.layer_transports", warnings,
+  lifetime, parameters, require "splay.layer_peers", require "splay.layer_transports",
+  require "splay.layer_warnings",
 }
 for _, part in ipairs(parts) do
   for name, method in pairs(part.methods) do Layer[name] = method end
@@ -105,7 +105,6 @@ local function new_metatable(protocol, name, plain)
   local prefix, kinds = plain and "" or name .. ".", {}
   local fields = { name = name, is_ready = false, is_stopped = false }
   for key, method in pairs(shared.methods) do fields[key] = method end
-  warnings.guard_newer_methods(fields)
   fields.send, fields.multicast = core.senders(prefix)
   fields.on = setmetatable({}, {
     __index = function(_, kind) return messages.handlers()[prefix .. kind] end,

@@ -2,7 +2,7 @@
 
 local base, core = require "splay.base_core", require "splay.layer_core"
 local after = require("splay.layer_lifetime").methods.after
-local getmetatable, ipairs, setmetatable = getmetatable, ipairs, setmetatable
+local getmetatable = getmetatable
 
 local LATE_REPLIES = 4 -- in a row, which no single pause or partition causes
 
@@ -63,29 +63,4 @@ function Layer:note_reply(is_late, session, warning)
   warn(self, "some nodes only answer after a timeout: " .. causes)
 end
 
--- Layers from before 0.6 may use the names of these methods for their own fields.
-local NEWER_METHODS = { "suspects", "monitor", "is_behind_nat" }
-
-local NOT_CALLED = "%s: `%s` was read but not called. It's a method of every layer, so it's never"
-  .. " nil; if you mean a field of your own, set it to false first"
-
--- Makes the newer methods warn if a program reads one without calling it at once, as in
--- `if not self.monitor`. `fields` has what a layer inherits.
----@param fields table<string, any>
-local function guard_newer_methods(fields)
-  local methods = {}
-  for _, key in ipairs(NEWER_METHODS) do methods[key], fields[key] = fields[key], nil end
-  setmetatable(fields, {
-    __index = function(_, key)
-      local method = methods[key]
-      if not method then return nil end
-      local cancel = after(fields, 0, function() core.warn(NOT_CALLED:format(fields.name, key)) end)
-      return function(...)
-        cancel()
-        return method(...)
-      end
-    end,
-  })
-end
-
-return { methods = Layer, guard_newer_methods = guard_newer_methods }
+return { methods = Layer }

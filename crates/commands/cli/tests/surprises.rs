@@ -584,25 +584,3 @@ fn real_engines_report_rules_and_seeds_too() {
     let detached = inside(&workspace, 1, "splay submit app.lua -n 4 --max-time 3 --faults f.faults").ended(0);
     says(&detached, "`at 30s crash {1}`, but the time limit is 3s");
 }
-
-#[test]
-#[ignore = "full tier: runs in real time"]
-fn picking_peers_from_the_list_of_nodes_brings_no_warning() {
-    let workspace =
-        program("print('up') while job.position == 1 do math.random(#job.nodes()) events.sleep(0.1) end");
-    let outcome = inside(&workspace, 2, &format!("{SUBMIT} -n 3 --max-time 4"));
-    let mut lines = departures(&workspace);
-    lines.retain(|line| line.contains("still polling"));
-    assert!(lines.len() == 1 && lines[0].starts_with("note"), "{lines:?}: {outcome:#?}");
-}
-
-#[test]
-#[ignore = "full tier: runs in real time"]
-fn a_job_that_waits_for_its_list_of_nodes_to_shrink() {
-    for (list, warns) in [("job.nodes()", true), ("job.get_live_nodes()", false)] {
-        let workspace =
-            program(&format!("print('up') while job.position == 1 and #{list} > 1 do events.sleep(0.1) end"));
-        let outcome = inside(&workspace, 2, &format!("{SUBMIT} -n 3 --max-time 4"));
-        assert_eq!(outcome.err.contains("still polling `job.nodes()`"), warns, "{outcome:#?}");
-    }
-}

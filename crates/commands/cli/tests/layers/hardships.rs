@@ -493,17 +493,3 @@ fn raft_commits_nothing_while_most_disks_are_full() {
         assert!(outcome.err.contains("a replica has stopped"), "{}", outcome.err);
     }
 }
-
-#[test]
-fn testing_a_field_that_is_an_inherited_method_warns() {
-    let warns = |code: &str| {
-        let workspace = Workspace::with(&format!(
-            "require 'splay.base' local self = require('splay.layer').new('own') {code} events.run()"
-        ));
-        splay(&workspace, "sim app.lua -n 2 --for 1s").ended(0).err.contains("was read but not called")
-    };
-    assert!(warns("if not self.monitor then self.monitor = {} end"));
-    assert!(warns("self.suspects = self.suspects or {}"));
-    assert!(!warns("self.monitor = false if not self.monitor then self.monitor = {} end"));
-    assert!(!warns("self:suspects { period = 1, probe = print }"));
-}

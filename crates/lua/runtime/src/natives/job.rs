@@ -6,12 +6,10 @@ use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use splay_model::departure::{Cause, Departure, Severity};
 use splay_model::{Job, NodeLists};
 
 use crate::host::EndReason;
 use crate::native;
-use crate::vm::raw::layout::RandomState;
 use crate::vm::{
     Ctx, Instance, LuaType, NativeModule, Return, Stack, ThreadEnd, ThreadOutcome, push_ipv4, push_text,
 };
@@ -34,59 +32,6 @@ struct JobTable {
     me: Cell<i32>,
     /// The nodes that the host has reported to be alive. Only `job.get_live_nodes()` shows them.
     reported_lists: RefCell<Option<NodeLists>>,
-    /// The latest calls to `job.nodes()`, as long as its list has had nodes that aren't alive.
-    stale_polls: RefCell<Option<Box<Polls>>>,
-}
-
-struct Polls {
-    first: Duration,
-    last: Duration,
-    /// The instance's [`activity`] at the first call.
-    activity: (u64, RandomState),
-}
-
-/// Changes when the instance sends something or draws a random number.
-fn activity(cx: &Ctx, stack: Stack) -> (u64, RandomState) {
-    (cx.counters.sent_bytes.get(), lists::random_state(cx, stack))
-}
-
-/// The host's reports lag behind churn, so for a moment the two lists can differ although no instance has
-/// exited.
-const MIN_POLLING: Duration = Duration::from_secs(1);
-
-/// Notes that the program has called `job.nodes()`.
-fn note_poll(cx: &Ctx, stack: Stack) {
-    let Some(table) = cx.existing_extension::<JobTable>() else { return };
-    let Some(alive) = table.reported_lists.borrow().as_ref().map(|lists| lists.live().len()) else { return };
-    let mut polls = table.stale_polls.borrow_mut();
-    if live_lists(cx).is_some_and(|lists| lists.live().len() > alive) {
-        let now = cx.now();
-        let begin = || Box::new(Polls { first: now, last: now, activity: activity(cx, stack) });
-        polls.get_or_insert_with(begin).last = now;
-    } else {
-        *polls = None;
-    }
-}
-
-/// Up to release 0.6.0, a testbed removed exited instances from `job.nodes()`, so programs could wait for it
-/// to shrink.
-pub(crate) fn warn_of_polling(cx: &Ctx) {
-    let Some(polls) = cx.existing_extension::<JobTable>().and_then(|table| table.stale_polls.take()) else {
-        return;
-    };
-    let Polls { first, last, .. } = *polls;
-    // A program that has been silent for longer than it had polled has moved on.
-    if last - first >= MIN_POLLING && cx.driver().now().saturating_sub(last) <= last - first {
-        // Gossip calls the function just as often, to pick its peers.
-        let (topic, severity) = if polls.activity == activity(cx, cx.main_stack()) {
-            ("polling of nodes", Severity::Warning)
-        } else {
-            ("use of exited nodes", Severity::Note)
-        };
-        let text = "an instance was still polling `job.nodes()` when it was stopped. That list keeps the \
-                    instances that have exited; to wait for their exits, use `job.get_live_nodes()`";
-        cx.depart(topic, || Departure::new(severity, Cause::Program, text));
-    }
 }
 
 /// The present lists, if churn has changed them since the instance started.

@@ -46,7 +46,6 @@ pub(crate) const BUILTINS: Builtins = Builtins {
     seed_random,
     drawn_numbers: lists::drawn_numbers,
     report_seed: lists::report_seed,
-    warn_of_polling: job::warn_of_polling,
     close_marks: measure::close_marks,
     flush_transfers: transfer::flush,
     close_sockets: socket::dropped::close_remaining_sockets,

@@ -22,8 +22,6 @@ pub(crate) struct Builtins {
     pub drawn_numbers: fn(&Ctx) -> u64,
     /// Reports what only the end of an instance shows about its use of random numbers.
     pub report_seed: fn(&Ctx),
-    /// Warns if an instance that is being stopped still waits for `job.nodes()` to shrink.
-    pub warn_of_polling: fn(&Ctx),
     /// Ends the measured periods of a program that has ended by itself.
     pub close_marks: fn(&Ctx),
     /// Sends what is left of such a program's last messages.

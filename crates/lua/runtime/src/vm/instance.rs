@@ -307,9 +307,6 @@ impl Instance {
             (BUILTINS.close_marks)(cx);
             (BUILTINS.flush_transfers)(cx);
         }
-        if reason == EndReason::Stopped {
-            (BUILTINS.warn_of_polling)(cx);
-        }
         (BUILTINS.report_seed)(cx);
         cx.drop_queued();
         let view = self.view();

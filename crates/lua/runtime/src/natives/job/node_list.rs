@@ -13,7 +13,7 @@ use std::rc::Rc;
 use splay_model::list::NodeList;
 use splay_model::{Job, ListType};
 
-use super::{changed_lists, note_poll, push_me, push_node, reported_lists};
+use super::{changed_lists, push_me, push_node, reported_lists};
 use crate::native;
 use crate::natives::function_table;
 use crate::vm::raw::layout::{FieldUse, use_of_field};
@@ -152,9 +152,6 @@ impl ListView {
 
     fn list(self, cx: &Ctx, stack: Stack, is_needed_whole: bool) -> Rc<LuaList> {
         let (job, lists) = (cx.job.as_ref().expect("only a job has lists"), cx.extension::<Lists>());
-        if self == ListView::Present {
-            note_poll(cx, stack);
-        }
         let (changed, last) = match self {
             ListView::Live => match reported_lists(cx) {
                 None => return ListView::Present.list(cx, stack, is_needed_whole),

@@ -128,7 +128,7 @@ pub(in crate::natives) fn seed(cx: &Ctx, stack: Stack, seed: f64) {
 #[derive(Default)]
 struct LastSeed(Cell<Option<(ProgramSeed, RandomState)>>);
 
-pub(in crate::natives) fn state_of_instance(cx: &Ctx, stack: Stack) -> RandomState {
+fn state_of_instance(cx: &Ctx, stack: Stack) -> RandomState {
     // SAFETY: the registry or the instance keeps the generator, and nothing else uses it now.
     unsafe { *generator_of_instance(cx, stack) }
 }
