@@ -1,6 +1,4 @@
 --- Encodes and decodes base64.
----
---- Since: 0.1
 
 local core = require "splay.base64_core"
 

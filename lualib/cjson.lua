@@ -3,8 +3,6 @@
 --- Each copy of the module has its own settings, and `cjson.new()` creates a new copy. Call a
 --- configuration function without arguments to read the current setting, or with an argument to
 --- change the setting and return its new value.
----
---- Since: 0.1
 
 ---@class cjson
 ---@field null lightuserdata the Lua value that stands for JSON null

@@ -2,8 +2,6 @@
 ---
 --- The supported digest types are "md5", "sha1", "sha224", "sha256", "sha384", "sha512" and
 --- "ripemd160". Digests are returned in hexadecimal unless `raw` is true.
----
---- Since: 0.1
 
 --- `local d = crypto.evp.new("md5")`
 --- `d:update("a"):digest("bc")  --> "900150983cd24fb0d6963f7d28e17f72"`
@@ -46,8 +44,6 @@ M.evp.digest = M.evp.digest
 --- `crypto.digest("sha1", "abc")  --> "a9993e364706816aba3e25717850c26c9cd0d89d"`
 ---
 --- Errors: raises an error if the digest type is unknown.
----
---- Since: 0.2
 ---@param type string digest type
 ---@param bytes string
 ---@param raw? boolean if true, return raw bytes instead of hexadecimal

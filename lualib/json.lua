@@ -1,6 +1,4 @@
 --- Encodes and decodes JSON through the JSON4Lua API. New programs should use `cjson` instead.
----
---- Since: 0.1
 
 local type, pairs, tostring = type, pairs, tostring
 

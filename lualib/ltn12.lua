@@ -16,8 +16,6 @@
 --- ltn12.pump.all(ltn12.source.string("hello"), sink)  --> 1
 --- table.concat(parts)  --> "hello"
 --- ```
----
---- Since: 0.1
 local assert, error, type, select, unpack = assert, error, type, select, unpack
 
 ---@alias ltn12.Source fun(): string?, any

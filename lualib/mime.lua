@@ -8,8 +8,6 @@
 ---
 --- `mime.b64("hello")      --> "aGVsbG8="`
 --- `mime.b64("hello", "")  --> "aGVs", "lo"`
----
---- Since: 0.1
 local core = require "splay.mime_core"
 local cycle = require("ltn12").filter.cycle
 

@@ -11,8 +11,6 @@
 --- assert(c:dohandshake())  --> true
 --- c:send("GET / HTTP/1.0\r\n\r\n")
 --- ```
----
---- Since: 0.1
 local core = require "splay.tls_core"
 
 local M = { _VERSION = "1.3.2" }

@@ -8,8 +8,6 @@
 --- require "splay.base"
 --- splay.rpc == require "splay.rpc"  --> true
 --- ```
----
---- Since: 0.1
 
 --- A node, identified by an instance's address and port.
 ---@class splay.Node
@@ -80,8 +78,6 @@ job.etcd = nil
 --- simulation, this is virtual time.
 ---
 --- `misc.time() - job.started < 60  --> true`
----
---- Since: 0.2
 ---@type number
 job.started = nil
 
@@ -106,8 +102,6 @@ job.nodes = nil
 --- allocating the whole list.
 ---
 --- `job.first.port  --> 20001`
----
---- Since: 0.2
 ---@type splay.Node?
 job.first = nil
 
@@ -142,8 +136,6 @@ job.on_stop = nil
 --- view.links = function() return { n.successor } end
 --- view.id()  --> 5
 --- ```
----
---- Since: 0.1
 ---@class splay.View
 view = {}
 
@@ -206,8 +198,6 @@ view.label = nil
 --- ```lua not run: the trace viewer reads it
 --- view.status = function() return role end
 --- ```
----
---- Since: 0.2
 ---@type string|boolean|fun(): string|boolean|nil
 view.status = nil
 
@@ -217,8 +207,6 @@ view.status = nil
 --- ```lua not run: the trace viewer reads it
 --- view.state = function() return { term = term, leader = leader } end
 --- ```
----
---- Since: 0.2
 ---@type table<string, any>|fun(): table<string, any>?
 view.state = nil
 
@@ -249,8 +237,6 @@ view.state = nil
 --- ```lua not run: the trace viewer reads it
 --- view.words = { story = { leader = "Node {n} leads term {term}." } }
 --- ```
----
---- Since: 0.2
 ---@type table<string, any>?
 view.words = nil
 
@@ -277,8 +263,6 @@ events = nil
 ---
 --- Errors: `nil, "reason"`, for example if the file doesn't exist. Raises an error if the file is
 --- closed.
----
---- Since: 0.2
 ---@param file (file*|string)? an open file, or the name of a file or folder; if omitted, the
 --- default output file is used
 ---@return true? ok nil on failure
@@ -316,8 +300,6 @@ coxpcall = nil
 --- require "crypto"
 --- type(crypto)  --> "table"
 --- ```
----
---- Since: 0.2
 ---@type crypto
 crypto = nil
 
@@ -327,8 +309,6 @@ crypto = nil
 --- require "json"
 --- type(json)  --> "table"
 --- ```
----
---- Since: 0.2
 ---@type json
 json = nil
 

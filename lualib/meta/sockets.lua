@@ -45,8 +45,6 @@ function Tcp:bind(ip, port) end
 --- `socket.tcp():setpeername("127.0.0.1", port)  --> 1`
 ---
 --- Errors: the same as for `connect`.
----
---- Since: 0.2
 ---@async
 ---@param ip string|splay.Node host name, IP address or node (omit `port` if you pass a node)
 ---@param port integer|string|nil
@@ -59,8 +57,6 @@ function Tcp:setpeername(ip, port) end
 --- `socket.tcp():setsockname("127.0.0.1", 0)  --> 1`
 ---
 --- Errors: the same as for `bind`.
----
---- Since: 0.2
 ---@param ip string|splay.Node local address or node (omit `port` if you pass a node)
 ---@param port integer|string|nil
 ---@return integer? one 1 on success, nil on error

@@ -1,5 +1,3 @@
 --- Provides `mime`'s low-level filters as a separate module: `b64`, `unb64`, `qp`, `unqp`, `wrp`,
 --- `qpwrp`, `eol` and `dot`.
----
---- Since: 0.1
 return require "splay.mime_core"

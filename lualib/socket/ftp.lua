@@ -31,8 +31,6 @@
 --- ftp.get("ftp://127.0.0.1:20021/readme.txt;type=a")    --> "hello"
 --- ftp.put("ftp://127.0.0.1:20021/notes.txt", "a note")  --> 6
 --- ```
----
---- Since: 0.1
 local socket = require "socket"
 local url = require "socket.url"
 local ltn12 = require "ltn12"
@@ -404,8 +402,6 @@ end
 --- `ftp.genericform("ftp://127.0.0.1:20021/readme.txt;type=a").path  --> "/readme.txt"`
 ---
 --- Errors: raises "wrong scheme 'X'", "invalid type 'X'" or "missing hostname".
----
---- Since: 0.2
 ---@param address string
 ---@return socket.ftp.Transfer
 function M.genericform(address)

@@ -1,7 +1,5 @@
 --- Provides the canonical capitalization of header names, like the LuaSocket module of the same
 --- name.
----
---- Since: 0.1
 local M = {}
 
 local exceptions = {

@@ -8,8 +8,6 @@
 --- body, code = http.request("http://localhost/form", "a=1&b=2")
 --- http.request{ url = "http://localhost/", sink = ltn12.sink.file(io.open("page", "wb")) }
 --- ```
----
---- Since: 0.1
 local socket = require "socket"
 local url = require "socket.url"
 local ltn12 = require "ltn12"
@@ -242,8 +240,6 @@ end
 --- to `request`. The chunks of the response body are collected in the table's `target` field.
 ---
 --- `http.genericform("http://127.0.0.1:20080/", "a=1").method  --> "POST"`
----
---- Since: 0.2
 ---@param address string
 ---@param body string?
 ---@return socket.http.Request

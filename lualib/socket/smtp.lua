@@ -17,8 +17,6 @@
 ---   source = smtp.message{ headers = { subject = "hello" }, body = "Hello!\r\n" },
 --- }  --> 1
 --- ```
----
---- Since: 0.1
 local socket = require "socket"
 local ltn12 = require "ltn12"
 local mime = require "mime"

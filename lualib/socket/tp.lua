@@ -11,8 +11,6 @@
 --- c:command("helo", "me")
 --- c:check(250)    --> 250, "250 heard HELO me"
 --- ```
----
---- Since: 0.1
 local socket = require "socket"
 local ltn12 = require "ltn12"
 

@@ -12,8 +12,6 @@
 --- c:connect("/run/redis/redis.sock")  --> 1
 --- c:send("PING\r\n")
 --- ```
----
---- Since: 0.2
 local core = require "splay.socket_core"
 
 local M = {}

@@ -5,8 +5,6 @@
 --- url.absolute("http://host/a/b", "../c")  --> "http://host/c"
 --- url.escape("/#?;")  --> "%2f%23%3f%3b"
 --- ```
----
---- Since: 0.1
 local char, byte, format = string.char, string.byte, string.format
 local find, gsub, match, sub = string.find, string.gsub, string.match, string.sub
 local concat = table.concat

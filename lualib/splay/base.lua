@@ -7,8 +7,6 @@
 ---   print("hello world")
 --- end)
 --- ```
----
---- Since: 0.1
 local G, globals = _G, require("splay.base_core").globals
 
 G.coxpcall = require "splay.coxpcall"

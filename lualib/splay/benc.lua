@@ -1,8 +1,6 @@
 --- Encodes and decodes plain Lua data in the extended bencode format that remote calls use. Plain
 --- data means numbers, strings, booleans, nil, and tables of these. The format is compatible with
 --- BitTorrent's.
----
---- Since: 0.1
 
 local core = require "splay.benc_core"
 local own = require("splay.base_core").own

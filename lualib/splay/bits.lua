@@ -1,7 +1,5 @@
 --- Works with bit arrays, stored either as tables of booleans or as strings with eight bits per
 --- byte. Bits are numbered from 1, and bit 1 is the most significant bit of the first byte.
----
---- Since: 0.1
 
 local type, floor = type, math.floor
 

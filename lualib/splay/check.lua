@@ -12,8 +12,6 @@
 --- check.always("one holds the lock", function() return holding <= 1, holding .. " hold it" end)
 --- check.eventually("somebody got it", function() return holding == 0 end, 10)
 --- ```
----
---- Since: 0.1
 local core = require "splay.check_core"
 
 local M = {}
@@ -214,7 +212,6 @@ end
 --- ```
 ---
 --- Errors: raises an error if `faults` or `reason` is missing. A hunt rejects unknown fault kinds.
---- Since: 0.3
 ---@param faults string space-separated fault kinds, as for `--kinds`. Write `KIND:LIST` to rule out
 --- a kind only for the listed instances, as with `--spare`
 ---@param reason string why the protocol can't survive these faults
@@ -236,7 +233,6 @@ end
 --- `check.tolerates "join leave"`
 ---
 --- Errors: raises an error if `faults` is missing. A hunt rejects unknown fault kinds.
---- Since: 0.5
 ---@param faults string space-separated fault kinds, as for `--kinds`
 function M.tolerates(faults)
   if type(faults) ~= "string" or not faults:find("%S") then
@@ -346,7 +342,6 @@ end
 --- ```
 ---
 --- Errors: raises an error if an argument has the wrong type.
---- Since: 0.4
 ---@param name string the property's name, reported along with two nodes and a value they disagree
 --- on
 ---@param within number the time limit, in seconds from now
@@ -416,7 +411,6 @@ end
 --- ```
 ---
 --- Errors: raises an error if an argument has the wrong type.
---- Since: 0.5
 ---@param name string the property's name; all instances that use this name share one set
 ---@param within number how long an update may take to reach every node, in seconds
 ---@param field string? which field of the exposed state holds the elements; defaults to the whole
@@ -432,7 +426,6 @@ end
 --- `check.set("s", 10):add(7)`
 ---
 --- Errors: raises an error if the element is neither a string nor a number.
---- Since: 0.5
 ---@param value string|number the element to add
 ---@return splay.check.update
 function Set:add(value) return begin(self, { add = element(value, "add") }) end
@@ -444,7 +437,6 @@ function Set:add(value) return begin(self, { add = element(value, "add") }) end
 --- `check.set("s", 10):remove(7):ok()`
 ---
 --- Errors: raises an error if the element is neither a string nor a number.
---- Since: 0.5
 ---@param value string|number the element to remove
 ---@return splay.check.update
 function Set:remove(value) return begin(self, { remove = element(value, "remove") }) end
@@ -466,7 +458,6 @@ function Set:remove(value) return begin(self, { remove = element(value, "remove"
 --- ```
 ---
 --- Errors: raises an error if an argument has the wrong type.
---- Since: 0.5
 ---@param name string the property's name; all instances that use this name share one counter
 ---@param within number how long an update may take to reach every node, in seconds
 ---@param field string? which field of the exposed state holds the value; defaults to the whole
@@ -483,7 +474,6 @@ end
 ---
 --- Errors: raises an error if `amount` isn't an integer, because a floating-point sum depends on
 --- the order of its terms.
---- Since: 0.5
 ---@param amount integer the amount to add, which may be negative
 ---@return splay.check.update
 function Counter:add(amount)
@@ -512,7 +502,6 @@ end
 --- `check.counter("c", 10):add(0):ok()`
 ---
 --- Errors: raises an error if the update's outcome has already been recorded.
---- Since: 0.5
 function Update:ok() finish(self, "ok") end
 
 --- Records that the update didn't take effect and never will.
@@ -520,7 +509,6 @@ function Update:ok() finish(self, "ok") end
 --- `check.counter("c", 10):add(1):fail()`
 ---
 --- Errors: raises an error if the update's outcome has already been recorded.
---- Since: 0.5
 function Update:fail() finish(self, "fail") end
 
 ---@class splay.check.operation
@@ -631,7 +619,6 @@ function History:invoke(operation, ...) return invoke(self, nil, operation, ...)
 --- ```
 ---
 --- Errors: raises an error if `name` is neither a string nor a number.
---- Since: 0.7
 ---@param name string|number the client's name
 ---@return splay.check.session
 function History:session(name)
@@ -648,7 +635,6 @@ end
 --- `check.history("r", "register"):session(1):invoke("write", 7):ok()`
 ---
 --- Errors: raises an error if the model has no such operation.
---- Since: 0.7
 ---@param operation string the name of one of the model's operations, such as "read"
 ---@param ... any the operation's arguments
 ---@return splay.check.operation

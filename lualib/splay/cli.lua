@@ -6,8 +6,6 @@
 --- p.period  --> 1
 --- -- With `splay run app.lua -n 50 -- period=0.5 stay`, p.period is 0.5.
 --- ```
----
---- Since: 0.1
 local globals, own = require("splay.base_core").globals, require("splay.base_core").own
 local floor, max, min = math.floor, math.max, math.min
 local concat, sort = table.concat, table.sort

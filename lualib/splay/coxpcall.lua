@@ -1,7 +1,5 @@
 --- Provides coroutine-safe versions of `pcall` and `xpcall`, under the names that Lua 5.1 programs
 --- expect. LuaJIT's built-in versions also allow the called function to wait.
----
---- Since: 0.1
 local coroutine_status, resume, yield = coroutine.status, coroutine.resume, coroutine.yield
 local type, traceback = type, debug.traceback
 

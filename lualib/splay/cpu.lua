@@ -7,8 +7,6 @@
 --- cpu.spend(0.002)
 --- misc.time() - began > 0.0019  --> true
 --- ```
----
---- Since: 0.3
 local core = require "splay.cpu_core"
 
 local M = {}

@@ -1,8 +1,6 @@
 --- Works with bit sets stored in strings, eight bits per byte. Bits are numbered from 0, and bit 0
 --- is the least significant bit of the first byte. The functions return nil and an error message if
 --- an argument has an invalid value.
----
---- Since: 0.1
 
 local core = require "splay.data_bits_core"
 

@@ -10,8 +10,6 @@
 --- otherwise for its `node_id` or `node_hex_id`, to match the other arguments. A number doesn't
 --- reveal its size, so some functions then need `bits`. If all the arguments are nodes, `bits` of
 --- up to 52 selects numbers, and the default is 160 bits in hexadecimal.
----
---- Since: 0.1
 local bxor, tohex = require("bit").bxor, require("bit").tohex
 local core = require "splay.dht_core" -- if it returns nil, the Lua code below decides
 local base = require "splay.base_core"
@@ -96,8 +94,6 @@ end
 --- `dht.node_id(job.me, 16)  --> e.g. 40917`
 ---
 --- Errors: raises an error unless `bits` is an integer from 1 to 52.
----
---- Since: 0.8
 ---@param node splay.Node
 ---@param bits integer? identifier length in bits, from 1 to 52; defaults to 40
 ---@param salt string|number? each salt gives the node another, independent identifier
@@ -109,8 +105,6 @@ function M.node_id(node, bits, salt) return number_id(name_in_job(node, bits, sa
 --- `dht.node_hex_id(job.me, 16)  --> e.g. "9fd5"`
 ---
 --- Errors: raises an error unless `bits` is a multiple of 4 from 4 to 160.
----
---- Since: 0.8
 ---@param node splay.Node
 ---@param bits integer? identifier length in bits, a multiple of 4 up to 160; defaults to 160
 ---@param salt string|number? each salt gives the node another, independent identifier
@@ -372,8 +366,6 @@ end
 --- ```
 ---
 --- Errors: raises an error if a name isn't a string, number or node, or if `points` is less than 1.
----
---- Since: 0.2
 ---@generic T: string|number|splay.Node
 ---@param names T[] the names to place on the ring, which must be distinct
 ---@param points integer number of points on the ring for each name

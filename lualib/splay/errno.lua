@@ -5,8 +5,6 @@
 --- errno.ENOENT             --> 2
 --- errno.message("ENOENT")  --> "No such file or directory"
 --- ```
----
---- Since: 0.1
 local core = require "splay.errno_core"
 
 ---@class splay.errno

@@ -1,8 +1,6 @@
 --- Runs threads and provides events, timers and locks. A thread is a coroutine managed by the
 --- scheduler and identified by its name, which is a string. All times are in seconds.
 --- `events.lock`, `events.semaphore` and `events.synchronize` are implemented in `splay.locks`.
----
---- Since: 0.1
 
 local core, base = require "splay.events_core", require "splay.base_core"
 local type, pairs, setmetatable = type, pairs, setmetatable
@@ -230,8 +228,6 @@ end
 --- ```
 ---
 --- On real machines, rounds are only as closely synchronized as the machines' clocks.
----
---- Since: 0.2
 ---@param period number length of a round, in seconds
 ---@param f fun(round: integer)
 ---@return splay.thread ticker kill this thread to stop the calls

@@ -8,8 +8,6 @@
 --- g:components()     --> { 4, 1 }
 --- g:path_length()    --> 4 / 3, 2
 --- ```
----
---- Since: 0.2
 local core = require "splay.graph_core"
 
 local M = {}

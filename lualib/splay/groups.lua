@@ -12,8 +12,6 @@
 ---
 --- In place of a group's name, you can pass a [site](../groups.md#sites), such as `"Tokyo"` or
 --- `"replicas@Tokyo"`.
----
---- Since: 0.3
 local core, list = require "splay.groups_core", require "splay.nodes_core"
 
 local M = {}
@@ -66,8 +64,6 @@ function M.of(position) return core.of(definition(), node_count(), position_of(p
 --- `groups.site(job.nodes[2])  --> nil`
 ---
 --- Errors: raises an error if the position or node isn't part of the job.
----
---- Since: 0.7
 ---@param position? integer|splay.Node a position or a node; defaults to this instance
 ---@return string? site nil if the run has no topology
 function M.site(position)
@@ -137,8 +133,6 @@ end
 --- `groups.members("replicas")  --> {}`
 ---
 --- Errors: raises an error if the group is unknown.
----
---- Since: 0.4
 ---@param name string
 ---@return splay.messages.Node[] nodes a new table
 function M.members(name)
@@ -165,8 +159,6 @@ end
 --- `groups.random("replicas", 2)  --> {}`
 ---
 --- Errors: raises an error if the group is unknown, or if `count` isn't a whole number.
----
---- Since: 0.8
 ---@param name string
 ---@param count integer the maximum number of nodes to return
 ---@return splay.messages.Node[] nodes in random order

@@ -18,8 +18,6 @@
 ---
 --- The file format is described in
 --- [Wire formats](../wire-formats.md#splayjournal-a-file-of-records).
----
---- Since: 0.1
 local benc, md5 = require "splay.benc", require("splay.md5_core").hex
 local claim = require("splay.disk_core").claim_journal
 

@@ -1,6 +1,4 @@
 --- Sends and receives JSON over a stream, one value per line.
----
---- Since: 0.1
 
 local cjson = require "cjson"
 

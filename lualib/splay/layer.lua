@@ -8,8 +8,6 @@
 --- echo.send(job.me, "say", echo.p.text)
 --- events.wait("heard", 1)  --> true, "hello"
 --- ```
----
---- Since: 0.4
 
 -- This file creates layers, and their methods are in the `layer_` files that it requires below. The
 -- instances of a simulation share all of those functions, so none of them keeps state.
@@ -54,8 +52,6 @@ function M.find(name) return find(name) end
 --- layer.stop_all()
 --- flood.is_stopped  --> true
 --- ```
----
---- Since: 0.5
 function M.stop_all()
   local layers = base.own().layers or {}
   while layers[1] do

@@ -52,16 +52,12 @@ local Layer = {} ---@class splay.layer.Layer
 --- Returns a new array of all the layer's members, including any that are down.
 ---
 --- `#flood:members()  --> 3`
----
---- Since: 0.5
 ---@return splay.messages.Node[]
 function Layer:members() return require("splay.layer_members").list(self._splay_members) end
 
 --- Returns whether a node is one of the layer's members.
 ---
 --- `flood:is_member(job.me)  --> true`
----
---- Since: 0.5
 ---@param node splay.messages.Node|splay.Node|integer a node or its position
 ---@return boolean
 function Layer:is_member(node)
@@ -76,7 +72,6 @@ end
 --- `flood:population() >= 1  --> true`
 ---
 --- Errors: raises an error if this node isn't a member.
---- Since: 0.5
 ---@return integer count
 ---@return integer rank
 ---@return integer public the number of live members that aren't behind NAT
@@ -88,7 +83,6 @@ function Layer:population() return require("splay.layer_members").population(sel
 --- `#flood:contacts(2) <= 2  --> true`
 ---
 --- Errors: raises an error if this node isn't a member.
---- Since: 0.5
 ---@param count integer the maximum number of nodes to return
 ---@param among integer? restricts the choice to this many of the oldest members
 ---@return splay.messages.Node[]
@@ -102,7 +96,6 @@ end
 --- `#flood:first_view(2) <= 2  --> true`
 ---
 --- Errors: raises an error if this node isn't a member.
---- Since: 0.5
 ---@param count integer the maximum number of nodes to return
 ---@return splay.messages.Node[]
 function Layer:first_view(count)
@@ -113,8 +106,6 @@ end
 --- Returns whether this node's group is behind NAT.
 ---
 --- `flood:is_behind_nat()  --> false`
----
---- Since: 0.6
 ---@return boolean
 function Layer:is_behind_nat() return require("splay.layer_members").is_hidden() end
 
@@ -127,8 +118,6 @@ function Layer:is_behind_nat() return require("splay.layer_members").is_hidden()
 --- suspects.add(job.me)
 --- suspects.remove(job.me)  --> true
 --- ```
----
---- Since: 0.6
 ---@param settings splay.layer.SuspectSettings
 ---@return splay.layer.Suspects
 function Layer:suspects(settings)
@@ -142,8 +131,6 @@ end
 --- local monitor = flood:monitor { period = 1, probe_after = 1, give_up_after = 3, silent = print }
 --- flood:every(1, function() monitor.check(flood:members()) end)
 --- ```
----
---- Since: 0.6
 ---@param settings splay.layer.MonitorSettings
 ---@return splay.layer.Monitor
 function Layer:monitor(settings) return require "splay.layer_monitor"(self, settings) end

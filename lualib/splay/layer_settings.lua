@@ -65,8 +65,6 @@ end
 --- flood:configure { over = "cyclon" }
 --- flood.p.over  --> "cyclon"
 --- ```
----
---- Since: 0.5
 ---@param settings table<string, any> the new values, by parameter name
 function Layer:configure(settings)
   local protocol, plain = getmetatable(self).protocol, getmetatable(self).plain

@@ -12,8 +12,6 @@ local Layer = {} ---@class splay.layer.Layer
 --- listed in the run's summary.
 ---
 --- `if flood.p.over == "slow" then flood:warn "the queue overflows; raise flood.queue" end`
----
---- Since: 0.5
 ---@param text string the warning, which should name the setting that would fix the problem
 function Layer:warn(text) core.warn(self.name .. ": " .. text) end
 
@@ -25,8 +23,6 @@ local function find_hidden_groups() return require("splay.layer_members").hidden
 --- NAT, the run prints a warning, unless the layer above has set this layer's `tolerates_nat`.
 ---
 --- `flood:assume_no_nat()`
----
---- Since: 0.6
 ---@param positions integer[]? the nodes that must be reachable; defaults to the members
 function Layer:assume_no_nat(positions)
   if not base.common("groups behind NAT", find_hidden_groups)[1] then return end
@@ -44,8 +40,6 @@ end
 --- automatically.
 ---
 --- `flood:note_reply(false)`
----
---- Since: 0.5
 ---@param is_late any truthy if the reply was late
 ---@param session table? a table that holds a separate count of late replies; use it when several
 --- requests can be outstanding at once

@@ -1,7 +1,5 @@
 --- Sends and receives length-prefixed blocks of bytes over a stream. Each frame consists of the
 --- block's length in decimal, a newline, and the block itself.
----
---- Since: 0.1
 
 local type, tostring, tonumber = type, tostring, tonumber
 

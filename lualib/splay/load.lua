@@ -39,8 +39,6 @@
 --- An instance warms up again after a restart. During that warm-up, its requests count towards the
 --- service's throughput, but not towards `latency` or `failed`. Under churn, use the experiment's
 --- `warm_up` setting instead.
----
---- Since: 0.3
 local events, measure = require "splay.events", require "splay.measure"
 local find_problem = require("splay.load_settings").find_problem
 local mark, warn = require("splay.measure_core").mark, require("splay.layer_core").warn
@@ -260,7 +258,6 @@ end
 ---
 --- Errors: raises an error if a setting is unknown, out of range, or meant for another
 --- distribution.
---- Since: 0.7
 ---@param settings splay.load.keys
 ---@return splay.load.generator
 function M.keys(settings)
@@ -321,7 +318,6 @@ end
 ---
 --- Errors: raises an error if a setting is unknown or out of range, if a function that the workload
 --- needs is missing, or unless exactly one of `clients` and `rate` is set.
---- Since: 0.7
 ---@param settings splay.load.ycsb
 ---@return splay.load.clients
 function M.ycsb(settings)

@@ -1,4 +1,2 @@
 --- Writes log messages with levels. The module loads `splay.log_main` at its first use.
----
---- Since: 0.1
 return require "splay.lazy" "splay.log_main"

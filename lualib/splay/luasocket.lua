@@ -1,7 +1,5 @@
 --- A compatibility shim for older programs that wrap their sockets explicitly. Sockets don't need a
 --- wrapper.
----
---- Since: 0.1
 local M = {}
 
 --- Returns its argument unchanged, or the socket module if called without one.

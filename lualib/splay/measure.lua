@@ -11,8 +11,6 @@
 --- each sample's time and instance. On a testbed, each sample becomes a line in the instance's log.
 --- `splay experiment` uses the samples to compute the mean, the median and other metrics for every
 --- run.
----
---- Since: 0.2
 local core = require "splay.measure_core"
 
 ---@class splay.measure

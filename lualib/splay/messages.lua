@@ -8,8 +8,6 @@
 --- messages.send(messages.me(), "hello", "world")
 --- events.wait("heard", 1)  --> true, "world", true
 --- ```
----
---- Since: 0.3
 
 local core, base = require "splay.messages_core", require "splay.base_core"
 local error, setmetatable, tostring, random = error, setmetatable, tostring, math.random
@@ -88,8 +86,6 @@ function M.every(period, f, delay) return core.every(period, f, delay, delay or 
 --- ```
 ---
 --- Errors: raises an error if the delay is negative, or if you pass arguments for the function.
----
---- Since: 0.8
 ---@param seconds number
 ---@param f function
 ---@param ... nil like `every`, it calls the function without arguments

@@ -2,8 +2,6 @@
 --- helpers for numbers, strings, exceptions and calling functions by name live in
 --- `splay.misc_more`. That module is loaded on first use, because most instances in a process never
 --- need it.
----
---- Since: 0.1
 local core, lists = require "splay.misc_core", require "splay.lists_core"
 local identity_table = require("splay.base_core").identity_table
 
@@ -189,7 +187,6 @@ end
 --- `misc.sort_by({ 1, 5, 3 }, function(i) return -i end)  --> { 5, 3, 1 }`
 ---
 --- Errors: raises an error if an element has no numeric key.
---- Since: 0.2
 ---@param a any[]
 ---@param key string|fun(element: any):number name of the field to sort by, or a function that
 --- returns an element's key

@@ -34,7 +34,6 @@ end
 --- `misc.draw("pareto(shape 2, scale 1m, cap 30s)")  --> 30`
 ---
 --- Errors: raises an error if the text isn't a valid distribution.
---- Since: 0.8
 ---@param distribution string its name and parameters; `splay doc faults` lists them
 ---@return number
 function M.draw(distribution)

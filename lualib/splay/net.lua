@@ -9,8 +9,6 @@
 --- c:send("hello\n")
 --- c:receive()  --> "hello"
 --- ```
----
---- Since: 0.1
 local events = require "splay.events"
 local socket = require "splay.socket"
 local log = require "splay.log"

@@ -1,8 +1,6 @@
 --- Compares nodes and searches arrays of nodes. As in a job's node list, a node is a table with
 --- `ip` and `port` fields, and possibly others. Two tables with the same address represent the same
 --- node.
----
---- Since: 0.1
 -- Naming `_G` would give a simulated instance its own copies of the tables that it shares.
 local globals = require("splay.base_core").globals
 local core, remove = require "splay.nodes_core", table.remove
@@ -80,8 +78,6 @@ end
 --- most of the memory.
 ---
 --- `nodes.at(2).port  --> 20002`
----
---- Since: 0.2
 ---@param position integer the index in the list, starting at 1
 ---@return splay.Node? # nil if the position is past the end of the list
 function M.at(position)
@@ -94,8 +90,6 @@ end
 --- instance's node list.
 ---
 --- `nodes.in_job(2).port  --> 20002`
----
---- Since: 0.4
 ---@param position integer the node's position, from 1 to `job.total`
 ---@return splay.Node?
 function M.in_job(position)
@@ -106,8 +100,6 @@ end
 --- contrast, in a job with churn, `job.total` also counts nodes that have left or have yet to join.
 ---
 --- `nodes.population() >= 1  --> true`
----
---- Since: 0.5
 ---@return integer
 function M.population()
   local job = globals().job
@@ -137,8 +129,6 @@ end
 --- `nodes.latency(job.me, job.me)  --> 0`
 ---
 --- Errors: raises an error if a position or node isn't part of the job.
----
---- Since: 0.7
 ---@param from integer|splay.Node a position or a node
 ---@param to integer|splay.Node
 ---@return number seconds
@@ -148,8 +138,6 @@ function M.latency(from, to) return (core.latency(position_of(from, 1), position
 --- table. Like `nodes.at`, this function doesn't build the whole list.
 ---
 --- `#nodes.random(2)  --> 2`
----
---- Since: 0.2
 ---@param count integer the maximum number of nodes to return
 ---@return splay.Node[]
 function M.random(count)

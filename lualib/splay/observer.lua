@@ -5,8 +5,6 @@
 --- view = { "a", "b" }
 --- observer.look "view"  --> { { "a", "b" } }
 --- ```
----
---- Since: 0.2
 local core = require "splay.observer_core"
 
 local M = {}

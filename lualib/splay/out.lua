@@ -1,6 +1,4 @@
 --- Sends log output to standard output, a file or a network peer.
----
---- Since: 0.1
 local M = {}
 local print = print
 local stdout = type(io) == "table" and io.stdout or nil

@@ -1,7 +1,5 @@
 --- Makes many function calls or remote calls concurrently. The calls run in separate threads, and
 --- the results are returned in input order.
----
---- Since: 0.1
 local events = require "splay.events"
 
 local M = {}

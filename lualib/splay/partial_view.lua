@@ -7,8 +7,6 @@
 --- view:grow_older()
 --- tostring(view)  --> "view{192.0.2.1:7 age 1}"
 --- ```
----
---- Since: 0.4
 local base, core = require "splay.base_core", require "splay.partial_view_core"
 local getmetatable, setmetatable = getmetatable, setmetatable
 

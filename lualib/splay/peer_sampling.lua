@@ -19,8 +19,6 @@
 --- sampling:peer()  --> e.g. { ip = "127.0.0.1", port = 20003, age = 0 }
 --- sampling:stop()
 --- ```
----
---- Since: 0.1
 local misc, nodes = require "splay.misc", require "splay.nodes"
 
 local M = {}
@@ -251,8 +249,6 @@ function Sampling:peer(n) return misc.random_pick(self.view, n) end
 --- Returns up to `count` distinct random nodes from the view, as `splay.messages` node values.
 ---
 --- `#sampling:sample(5)  --> 2`
----
---- Since: 0.4
 ---@param count integer
 ---@return splay.messages.Node[]
 function Sampling:sample(count)

@@ -11,8 +11,6 @@
 ---   end }  --> prints `overlay correct: 50 nodes`, or after a minute `overlay wrong: ...`
 --- end)
 --- ```
----
---- Since: 0.1
 local core = require "splay.check_core"
 local nodes = require "splay.nodes" -- only the judge loads splay.parallel, which saves memory
 
@@ -72,8 +70,6 @@ end
 --- rpc.server(me.port)
 --- proof.explore(rpc, me, "links", 0.5)  --> { { name = "first", nodes = { job.nodes[2] } } }
 --- ```
----
---- Since: 0.2
 ---@async
 ---@param rpc table the RPC module that the nodes use to serve calls
 ---@param first splay.Node the node to start from
@@ -105,7 +101,6 @@ end
 --- `proof.is_hunted()  --> false, true`
 ---
 --- Errors: none.
---- Since: 0.5
 ---@return boolean hunted
 ---@return boolean judged false if the verdict is ignored, as it is under permanent faults or with
 --- twins
@@ -122,7 +117,6 @@ end
 --- `proof.after_faults()  --> false`
 ---
 --- Errors: none.
---- Since: 0.3
 ---@async
 ---@return boolean hunted
 function M.after_faults()
@@ -138,7 +132,6 @@ end
 --- `proof.loss_allowance()  --> 0`
 ---
 --- Errors: none.
---- Since: 0.8
 ---@return number seconds
 function M.loss_allowance()
   local seconds, chance, next_chance = 0, core.configured_loss()
@@ -216,7 +209,6 @@ end
 --- `proof.announce()`
 ---
 --- Errors: none.
---- Since: 0.5
 function M.announce() core.awaits_verdict() end
 
 --- Tests a property on the first instance, prints the verdict and shuts down the application. The

@@ -1,6 +1,4 @@
 --- Provides first-in, first-out (FIFO) queues.
----
---- Since: 0.1
 local M = {}
 
 --- ```lua

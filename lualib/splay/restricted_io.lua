@@ -7,8 +7,6 @@
 --- io.init({ directory = ".", no_std = true, max_size = 2^20, max_files = 100, clean = true })
 --- io.open("any/name", "w"):write("x")  --> true
 --- ```
----
---- Since: 0.1
 -- Confined programs can also use `setfenv` and change `string`, `table` and `io`. Therefore, this
 -- file stores all functions in locals at load, and never returns a real file handle.
 local md5, tell = require("splay.md5_core").hex, require("splay.disk_core").tell
@@ -500,8 +498,6 @@ end
 --- `file:sync()  --> true`
 ---
 --- Errors: `nil, "reason"`. Raises an error if the file is closed.
----
---- Since: 0.2
 ---@return true? ok nil on error
 ---@return string? reason
 function File:sync()
@@ -633,8 +629,6 @@ function M.flush() return of_default("flush", M.output()) end
 ---
 --- Errors: `nil, "reason"`, with reasons such as "no default file" and "NAME: No such file or
 --- directory".
----
---- Since: 0.2
 ---@param file (string|table)? a file name or an open file; if omitted, the default output file
 ---@return true? ok nil on error
 ---@return string? reason

@@ -7,8 +7,6 @@
 --- restricted.wrap(socket)
 --- socket.limits()  --> 1024, nil, 10, 20000, 20009, nil
 --- ```
----
---- Since: 0.1
 local core = require "splay.socket_core"
 
 local M = {}

@@ -1,7 +1,5 @@
 --- Makes remote procedure calls over TCP, using one connection per call. Arguments and results can
 --- be up to 256 MiB.
----
---- Since: 0.1
 
 ---@class splay.rpc
 ---@field l_o splay.log.Object the module's logger, set to level 3

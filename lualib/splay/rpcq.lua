@@ -1,7 +1,5 @@
 --- Makes remote procedure calls over persistent TCP connections. Concurrent calls to the same peer
 --- are multiplexed over a single connection.
----
---- Since: 0.1
 
 ---@class splay.rpcq.settings: splay.rpc.settings
 ---@field window_size integer maximum number of outstanding calls per connection; default 128

@@ -26,8 +26,6 @@
 --- next waits. SPLAY warns you if a `slow` or `pause` fault starts or ends with more than
 --- 10 ms of this work outstanding. To avoid that, call `events.yield` from time to time during long
 --- batches.
----
---- Since: 0.3
 local core, cpu = require "splay.signatures_core", require "splay.cpu"
 
 local M = {}

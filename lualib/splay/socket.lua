@@ -1,5 +1,3 @@
 --- Provides cooperative sockets with the interface of LuaSocket. The module loads
 --- `splay.socket_main` at its first use.
----
---- Since: 0.1
 return require "splay.lazy" "splay.socket_main"

@@ -17,8 +17,6 @@ local M = {
   --- The maximum number of sockets for `select` (1048576).
   _SETSIZE = 1048576,
   --- The value that `getfd` returns for a closed socket.
-  ---
-  --- Since: 0.2
   _SOCKETINVALID = -1,
   --- The default maximum datagram size for a UDP `receive` (8192 bytes).
   _DATAGRAMSIZE = 8192,

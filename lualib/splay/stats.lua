@@ -1,7 +1,5 @@
 --- Computes statistics from measurements: running mean and variance, percentiles, histograms and
 --- one-line summaries.
----
---- Since: 0.1
 local sqrt, floor, huge = math.sqrt, math.floor, math.huge
 
 local M = {}

@@ -7,8 +7,6 @@
 --- local suspect = suspects.watch(rpc, 1, function(node) view[#view + 1] = node end)
 --- suspect(job.nodes[2])
 --- ```
----
---- Since: 0.3
 local events, new_list = require "splay.events", require "splay.suspects_list"
 
 local M = {}

@@ -10,8 +10,6 @@
 --- test.run()  --> ok 1 - addition: adds
 ---             --> 1 passed, 0 failed
 --- ```
----
---- Since: 0.1
 local M = {}
 
 local identity_table = require("splay.base_core").identity_table

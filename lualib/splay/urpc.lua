@@ -1,7 +1,5 @@
 --- Makes connectionless remote procedure calls over UDP, with retransmission. Arguments and results
 --- must be smaller than 8 kB.
----
---- Since: 0.1
 
 ---@class splay.urpc.settings: splay.rpc.settings
 ---@field retry_number integer number of retransmissions spread evenly over the timeout; default 2.

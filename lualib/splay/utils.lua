@@ -1,7 +1,5 @@
 --- Provides helpers for programs that run outside a job: creating a local job, parsing arguments
 --- and printing values.
----
---- Since: 0.1
 local M = {}
 
 local identity_table = require("splay.base_core").identity_table

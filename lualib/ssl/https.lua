@@ -7,8 +7,6 @@
 --- local body, code = https.request("https://localhost/")
 --- https.request{ url = "https://localhost:8443/", cafile = "ca.pem", sink = sink }
 --- ```
----
---- Since: 0.1
 local socket = require "socket"
 local ssl = require "ssl"
 local http = require "socket.http"

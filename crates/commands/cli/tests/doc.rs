@@ -82,7 +82,6 @@ fn a_function_is_shown_whole() {
         "  Waits for an event.\n",
         "\nExample\n  events.thread(function() events.fire(\"ready\", 42) end)\n  events.wait(\"ready\", 1)  --> true, 42\n",
         "\nErrors\n  `false, \"timeout\"` after the timeout",
-        "\n  since 0.1\n",
         "This function may wait",
         "\nParameters\n  event: any",
         "timeout?: number  maximum time to wait, in seconds",

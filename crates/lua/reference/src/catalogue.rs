@@ -56,9 +56,7 @@ pub fn select(is_wanted: &dyn Fn(&str) -> bool) -> Vec<Named> {
         }
         module.types.extend(part.types);
         if main {
-            let since = module.about.since.take();
             module.about = part.about;
-            module.about.since = module.about.since.take().or(since);
         }
     };
     for part in parts() {

@@ -118,8 +118,7 @@ fn as_json(catalogue: &[Named]) -> serde_json::Value {
     let example = |example: &Example| json!({ "code": example.lines.join("\n"), "not_run": example.not_run });
     let about = |text: &Text| {
         json!({
-            "text": text.prose.join("\n"), "errors": text.errors, "since": text.since,
-            "manual": null, // scripts for earlier releases may read it
+            "text": text.prose.join("\n"), "errors": text.errors,
             "examples": text.examples.iter().map(example).collect::<Vec<_>>(),
         })
     };
@@ -223,7 +222,7 @@ fn fields(catalogue: &[Named], name: &str) -> Vec<String> {
                     prose(&mut text, std::slice::from_ref(&field.text));
                     let value = Value { kind: field.kind, ..Value::default() };
                     write!(text, "\nType\n{}", columns(vec![row(&value)])).expect("to a string");
-                    append_details(&mut text, &kind.about, module.about.since.as_deref());
+                    append_details(&mut text, &kind.about);
                     text
                 }));
             }
@@ -235,7 +234,7 @@ fn fields(catalogue: &[Named], name: &str) -> Vec<String> {
 fn module_text(name: &str, module: &Module) -> String {
     let mut text = format!("{name}\n\n");
     prose(&mut text, &module.about.prose);
-    append_details(&mut text, &module.about, module.about.since.as_deref());
+    append_details(&mut text, &module.about);
     if !module.entries.is_empty() {
         text.push('\n');
         text.push_str(&columns(
@@ -291,12 +290,12 @@ fn entry_text(name: &str, module: &Module, entry: &Entry) -> String {
             && entry.params.iter().any(|parameter| parameter.kind.trim_end_matches('?') == class.name)
     };
     text.extend(classes(module).filter(is_parameter).map(class_text));
-    append_details(&mut text, &entry.about, entry.about.since.as_deref().or(module.about.since.as_deref()));
+    append_details(&mut text, &entry.about);
     text
 }
 
-/// Appends errors, examples and origin.
-fn append_details(text: &mut String, about: &Text, since: Option<&str>) {
+/// Appends errors and examples.
+fn append_details(text: &mut String, about: &Text) {
     if let Some(errors) = &about.errors {
         // The Markdown pages link to a table of all error texts.
         let errors = errors.replace("; see [errors](../errors.md)", "");
@@ -306,9 +305,6 @@ fn append_details(text: &mut String, about: &Text, since: Option<&str>) {
         let reason = example.not_run.iter().map(|reason| format!(" ({reason})"));
         writeln!(text, "\nExample{}", reason.collect::<String>()).expect("to a string");
         prose(text, &example.lines);
-    }
-    if let Some(since) = since {
-        write!(text, "\n  since {since}\n").expect("to a string");
     }
 }
 

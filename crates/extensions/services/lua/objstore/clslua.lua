@@ -8,8 +8,6 @@
 ---   .. "cls.register(hello)"
 --- clslua.exec(ioctx, "greeter", script, "hello", "you")  --> 0, "hello you", {}
 --- ```
----
---- Since: 0.1
 local objstore = require "splay.objstore"
 
 local M = {}

@@ -12,8 +12,6 @@
 --- ioctx:write("greeting", "hello", 5, 0)  --> 0
 --- ioctx:read("greeting", 100, 0)          --> "hello"
 --- ```
----
---- Since: 0.1
 local errno = require "splay.errno"
 local objstore = require "splay.objstore"
 

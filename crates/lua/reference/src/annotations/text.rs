@@ -1,4 +1,4 @@
-//! Splits the text of a comment into prose, examples and labelled parts (`Errors:` and `Since:`).
+//! Splits the text of a comment into prose, examples and the paragraph that starts with `Errors:`.
 
 /// An example in Lua. `--> result` after an expression states its value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -14,20 +14,19 @@ pub struct Text {
     pub examples: Vec<Example>,
     /// The errors that the function returns or raises.
     pub errors: Option<String>,
-    /// The first version that has the entry.
-    pub since: Option<String>,
 }
 
 /// Start of a code block; a language may follow.
 const FENCE: &str = "```";
 const NOT_RUN: &str = "lua not run:";
+const ERRORS: &str = "Errors:";
 
 /// Whether a line of text begins a new element, such as a list item, and cannot continue a sentence.
 pub fn stands_alone(line: &str) -> bool {
     line.is_empty()
         || line.starts_with(FENCE)
         || is_span(line)
-        || label(line).is_some()
+        || line.starts_with(ERRORS)
         || line.starts_with("Example: ")
 }
 
@@ -38,19 +37,6 @@ fn is_span(line: &str) -> bool {
             .strip_prefix('`')
             .and_then(|rest| rest.strip_suffix('`'))
             .is_some_and(|code| !code.contains('`'))
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Label {
-    Errors,
-    Since,
-}
-
-/// The label at the beginning of a line, and the rest of the line.
-fn label(line: &str) -> Option<(Label, &str)> {
-    [("Errors:", Label::Errors), ("Since:", Label::Since)]
-        .into_iter()
-        .find_map(|(word, label)| Some((label, line.strip_prefix(word)?.trim())))
 }
 
 /// Splits the text of a comment into its parts.
@@ -77,16 +63,13 @@ pub fn parts(lines: &[String]) -> Text {
                 shown.push(next.to_owned());
             }
             text.examples.push(Example { lines: shown, not_run: None });
-        } else if let Some((label, said)) = label(line) {
-            let mut said = said.to_owned();
+        } else if let Some(said) = line.strip_prefix(ERRORS) {
+            let mut said = said.trim().to_owned();
             while let Some(next) = lines.next_if(|line| !stands_alone(line)) {
                 said.push(' ');
                 said.push_str(next.trim());
             }
-            match label {
-                Label::Errors => text.errors = Some(said),
-                Label::Since => text.since = Some(said),
-            }
+            text.errors = Some(said);
         } else if !(line.is_empty() && text.prose.last().is_none_or(String::is_empty)) {
             text.prose.push(line.to_owned());
         }
@@ -113,12 +96,10 @@ mod tests {
     }
 
     #[test]
-    fn prose_and_labels() {
-        let text =
-            read("Waits.\nNot long.\n\n`f()  --> 1`\n\nErrors: nil, \"timeout\"\nafter a while\nSince: 0.2");
+    fn prose_and_errors() {
+        let text = read("Waits.\nNot long.\n\n`f()  --> 1`\n\nErrors: nil, \"timeout\"\nafter a while");
         assert_eq!(text.prose, ["Waits.", "Not long."]);
         assert_eq!(text.errors.unwrap(), "nil, \"timeout\" after a while");
-        assert_eq!(text.since.unwrap(), "0.2");
     }
 
     #[test]

@@ -66,10 +66,9 @@ fn fallible_functions_document_their_errors() {
 }
 
 #[test]
-fn everything_has_a_summary_and_a_version() {
+fn everything_has_a_summary() {
     for (name, module) in &catalogue() {
         assert!(!module.about.summary().is_empty(), "{name}");
-        assert!(module.about.since.is_some(), "{name}");
     }
     let found = complaints(|_, entry| entry.summary().is_empty().then(|| "has no summary".to_owned()));
     assert!(found.is_empty(), "{found}");

@@ -5,6 +5,4 @@
 --- local Etcd = require "etcd.luasocket"
 --- local cli, err = Etcd.new()
 --- ```
----
---- Since: 0.1
 return require "splay.etcd"

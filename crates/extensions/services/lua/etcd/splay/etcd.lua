@@ -18,8 +18,6 @@
 --- `get` decodes the stored JSON, and only for the key you requested. etcd can't return binary
 --- data, so the client rejects a value that contains invalid UTF-8. Encode such data first, for
 --- example with `mime.b64`.
----
---- Since: 0.1
 local cjson = require "cjson"
 local cluster = require "splay.etcd.cluster"
 local transport = require "splay.etcd.transport"
@@ -73,8 +71,6 @@ local function is_unsigned(v) return is_integer(v) and v >= 0 end
 --- `cli:initFailoverURIs()  --> true`
 ---
 --- Errors: `false, "reason"` if neither server lists the members.
----
---- Since: 0.2
 ---@async
 ---@return boolean known
 ---@return string? reason

@@ -10,8 +10,6 @@
 --- c:pread(5, 512)         --> "hello"
 --- server:close()
 --- ```
----
---- Since: 0.1
 local core = require "splay.nbd_core"
 local events = require "splay.events"
 local socket = require "splay.socket"

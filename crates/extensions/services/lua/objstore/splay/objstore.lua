@@ -63,8 +63,6 @@
 --- except for `xpcall`, `loadfile`, `dofile` and `string.dump`. `load` only accepts source code.
 --- `/` and `^` produce floats, so `10 / 2` prints as `5.0`. Random numbers and the order of `pairs`
 --- are the same in every run.
----
---- Since: 0.1
 local core = require "splay.objstore_core"
 
 local M = {}

@@ -33,8 +33,6 @@
 --- * There are `linger`, `timespec` and `timeval` structures. Times also have `time`, in seconds.
 --- * `sock_filter("RET,K", k, jt, jf)` and `sock_fprog{...}` build a socket filter. With a numeric
 ---   code, the order is `code, jt, jf, k`.
----
---- Since: 0.1
 local core = require "splay.traffic_core"
 local events, misc = require "splay.events", require "splay.misc"
 local is_node = require("splay.base_core").is_node

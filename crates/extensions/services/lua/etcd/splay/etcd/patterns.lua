@@ -15,8 +15,6 @@
 --- lock:acquire()  --> e.g. 4
 --- lock:release()  --> true
 --- ```
----
---- Since: 0.1
 local events = require "splay.events"
 local cjson = require "cjson"
 local core = require "splay.misc_core"
