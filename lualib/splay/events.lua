@@ -1,6 +1,5 @@
 --- Runs threads and provides events, timers and locks. A thread is a coroutine managed by the
 --- scheduler and identified by its name, which is a string. All times are in seconds.
---- `events.lock`, `events.semaphore` and `events.synchronize` are implemented in `splay.locks`.
 
 local core, base = require "splay.events_core", require "splay.base_core"
 local type, pairs, setmetatable = type, pairs, setmetatable

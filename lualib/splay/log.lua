@@ -1,2 +1,2 @@
---- Writes log messages with levels. The module loads `splay.log_main` at its first use.
+--- Writes log messages with levels.
 return require "splay.lazy" "splay.log_main"

@@ -1,3 +1,2 @@
---- Provides cooperative sockets with the interface of LuaSocket. The module loads
---- `splay.socket_main` at its first use.
+--- Provides cooperative sockets with the interface of LuaSocket.
 return require "splay.lazy" "splay.socket_main"

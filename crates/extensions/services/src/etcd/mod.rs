@@ -24,12 +24,12 @@ pub const SERVICE: Service = Service {
 };
 
 const PARTS: &[Part] = &[
-    Part::methods("splay.etcd.admin", &["splay.etcd"]).offered(),
-    Part::methods("splay.etcd.server", &["splay.etcd"]).offered(),
-    Part::methods("splay.etcd.registry", &["splay.etcd.patterns"]).offered(),
+    Part::methods("splay.etcd.admin", &["splay.etcd"]),
+    Part::methods("splay.etcd.server", &["splay.etcd"]),
+    Part::methods("splay.etcd.registry", &["splay.etcd.patterns"]),
     Part::hidden("splay.etcd.barrier"),
     Part::hidden("splay.etcd.cluster"),
     Part::hidden("splay.etcd.entry"),
-    Part::hidden("splay.etcd.lease").offered(),
-    Part::hidden("splay.etcd.transport").offered(),
+    Part::hidden("splay.etcd.lease"),
+    Part::hidden("splay.etcd.transport"),
 ];

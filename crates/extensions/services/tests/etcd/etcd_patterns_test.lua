@@ -315,14 +315,14 @@ end)
 describe("a string", function()
   it("is rejected exactly if the server would change it", function()
     local cli, cjson = client(), require "cjson"
-    local transport = require "splay.etcd.transport"
+    local escape = require("socket.url").escape
     local bytes = { 0, 65, 128, 143, 144, 159, 160, 191, 192, 194, 224, 237, 239, 240, 244, 245 }
     local counts = { [true] = 0, [false] = 0 }
     for first = 1, #bytes do
       for second = 3, 8 do
         for rest = 0, 2 do
           local value = string.char(bytes[first], bytes[second]) .. ("\128"):rep(rest)
-          local body = transport.fields { "value", cjson.encode(value) }
+          local body = "value=" .. escape(cjson.encode(value))
           assert(cli:request("keys", "PUT", "/v2/keys" .. cli.prefix .. "/raw", body))
           local survives = cli:get("/raw").body.node.value == value
           counts[survives] = counts[survives] + 1

@@ -123,7 +123,7 @@ pub(crate) fn is_library(name: &[u8]) -> bool {
 
 /// Whether programs may require an embedded library. `sandboxed` programs get fewer.
 pub(crate) fn is_offered(name: &str, sandboxed: bool) -> bool {
-    part(name).map_or(!sandboxed || !OUTSIDE_SANDBOX.contains(&name), |part| part.offered)
+    part(name).is_none() && !(sandboxed && OUTSIDE_SANDBOX.contains(&name))
 }
 
 /// Suggests a library for a name that no library has: one with a similar name, or with `splay.` before it.

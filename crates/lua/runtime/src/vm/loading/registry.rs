@@ -37,14 +37,12 @@ pub struct Part {
     pub documented_in: &'static [&'static str],
     /// Only its methods are public.
     pub methods_only: bool,
-    /// Programs may require it all the same, because earlier versions let them.
-    pub offered: bool,
 }
 
 impl Part {
     /// A part that programs never see.
     pub const fn hidden(name: &'static str) -> Part {
-        Part { name, documented_in: &[], methods_only: false, offered: false }
+        Part { name, documented_in: &[], methods_only: false }
     }
 
     /// A part whose functions are those of other libraries.
@@ -55,11 +53,6 @@ impl Part {
     /// A part with the methods of objects that other libraries return.
     pub const fn methods(name: &'static str, libraries: &'static [&'static str]) -> Part {
         Part { methods_only: true, ..Part::functions(name, libraries) }
-    }
-
-    /// The part, if programs may require it.
-    pub const fn offered(self) -> Part {
-        Part { offered: true, ..self }
     }
 }
 
@@ -86,9 +79,9 @@ const PARTS: &[Part] = &[
     Part::hidden("splay.load_ycsb"),
     Part::hidden("splay.suspects_list"),
     Part::functions("splay.misc_more", &["splay.misc"]),
-    Part::functions("splay.locks", &["splay.events"]).offered(),
-    Part::functions("splay.log_main", &["splay.log"]).offered(),
-    Part::functions("splay.socket_main", &["splay.socket"]).offered(),
+    Part::functions("splay.locks", &["splay.events"]),
+    Part::functions("splay.log_main", &["splay.log"]),
+    Part::functions("splay.socket_main", &["splay.socket"]),
     Part::functions("splay.socket_more", &["splay.socket"]),
     Part::methods("socket.http_connection", &["socket.http"]),
     Part::hidden("socket.smtp_message"),
