@@ -191,6 +191,9 @@ pub enum Failure {
     /// A child process has exited with [`STATUS_MACHINE`], and has said why.
     #[error("the search has stopped, because a run needs more than its machine provides")]
     Shortage,
+    /// A child process has exited with this status, and has said why.
+    #[error("the search has stopped because of this error")]
+    Child(u8),
 }
 
 /// Whether the system has no memory or no process for another thread.
@@ -247,7 +250,7 @@ impl Failure {
             | Failure::NothingShown { .. }
             | Failure::Output(_) => STATUS_UNWRITTEN,
             Failure::Controller { .. } => 7,
-            Failure::Service { status, .. } => *status,
+            Failure::Service { status, .. } | Failure::Child(status) => *status,
             Failure::NotLoggedIn(_) => STATUS_NOT_LOGGED_IN,
             Failure::Refused { code, .. } => match code {
                 ErrorCode::Internal | ErrorCode::Unavailable => 7,
@@ -264,12 +267,18 @@ impl Failure {
 
     /// Prints the message and returns the exit status.
     pub fn report(self) -> ExitCode {
+        self.print().into()
+    }
+
+    /// Like [`Failure::report`], for a process that doesn't return from `main`.
+    #[must_use]
+    pub fn print(self) -> u8 {
         // Like other commands in a pipe, say nothing if the reader is gone.
         let closed = matches!(&self, Failure::Output(error) if error.kind() == io::ErrorKind::BrokenPipe);
         if !closed {
             print_status(&self.to_string());
         }
-        ExitCode::from(self.status())
+        self.status()
     }
 }
 

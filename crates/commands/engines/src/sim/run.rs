@@ -213,9 +213,9 @@ fn listen(reporter: &Arc<Mutex<RunReporter>>) -> Result<Interrupt, Failure> {
     let conclude = move || {
         // The lock is taken while the results are written.
         if let Ok(mut reporter) = reporter.try_lock()
-            && reporter.write_partial()
+            && let Some(written) = reporter.write_partial()
         {
-            std::process::exit(STATUS_INTERRUPTED.into());
+            std::process::exit(written.map_or_else(Failure::print, |()| STATUS_INTERRUPTED).into());
         }
     };
     Interrupt::listen(conclude)

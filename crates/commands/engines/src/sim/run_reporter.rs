@@ -226,20 +226,17 @@ impl RunReporter {
         self.write(advice)
     }
 
-    /// Writes the results up to this point, for a simulation that does not stop. Returns false if the results are
+    /// Writes the results up to this point, for a simulation that does not stop. Returns `None` if the results are
     /// written already.
-    pub fn write_partial(&mut self) -> bool {
+    pub fn write_partial(&mut self) -> Option<Result<(), Failure>> {
         if self.finished {
-            return false;
+            return None;
         }
         self.take_reports(Vec::new());
         let at = self.run_state().latest();
         self.sink.stop(StopCause::Interrupted, at);
         self.sink.end_unfinished(&EndReason::Stopped, at);
-        if let Err(failure) = self.write(|_| String::new()) {
-            failure.report();
-        }
-        true
+        Some(self.write(|_| String::new()))
     }
 
     fn write(&mut self, advice: impl FnOnce(&RunReporter) -> String) -> Result<(), Failure> {

@@ -45,7 +45,7 @@ use crate::monitor::FoundViolation;
 use crate::unchecked::{self, STATUS_UNCHECKED};
 use args::ExploreArgs;
 use files::BranchFiles;
-use search::{Exploration, fork};
+use search::{Exploration, exit_status, fork};
 use shared::Shared;
 use splay_engines::sim::spec::SimSpec;
 
@@ -119,10 +119,7 @@ fn search(exploration: &Exploration, deepest: u32) -> i32 {
     let searched = setpgid(None, None).map_err(Failure::system("create a process group"));
     match searched.and_then(|()| exploration.run(deepest)) {
         Ok(()) => 0,
-        Err(failure) => {
-            failure.report();
-            1
-        }
+        Err(failure) => failure.print().into(),
     }
 }
 
@@ -134,16 +131,11 @@ fn watch(args: &ExploreArgs, shared: &Shared, searcher: Pid) -> Result<End, Fail
     let end = loop {
         match waitpid(Some(searcher), WaitOptions::NOHANG) {
             Ok(None) => {}
-            Ok(Some((_, status))) if status.exit_status() == Some(0) => break End::Done,
-            Ok(Some((_, status))) if status.exit_status() == Some(STATUS_MACHINE.into()) => {
-                return Err(Failure::Shortage);
-            }
-            _ => {
-                return Err(Failure::System {
-                    action: "finish the exploration",
-                    source: io::Error::other("its process crashed"),
-                });
-            }
+            ended => match exit_status(ended.ok().flatten().map(|(_, status)| status))? {
+                0 => break End::Done,
+                STATUS_MACHINE => return Err(Failure::Shortage),
+                status => return Err(Failure::Child(status)),
+            },
         }
         let is_over = begun.elapsed() >= args.budget;
         if is_over || interrupt.is_requested() {

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, WaitOptions, set_parent_process_death_signal, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, set_parent_process_death_signal, waitpid};
 use splay_common::failure::{Failure, STATUS_MACHINE};
 use splay_engines::sim::fork::leave;
 use splay_runtime::fork::descriptors::Descriptor;
@@ -22,6 +22,9 @@ use splay_simulator::simulation::choices::{Moment, Move};
 use super::files::BranchFiles;
 use super::shared::Shared;
 use crate::monitor::{Judgement, observe};
+
+/// Rust's exit status after a panic.
+const STATUS_PANIC: i32 = 101;
 
 /// Depths grow by this number.
 const STEP: u32 = 2;
@@ -54,13 +57,22 @@ pub fn fork() -> io::Result<Option<Pid>> {
     })
 }
 
-/// Waits for a copy. Returns whether it ended well. If the machine fell short, this process ends too.
-fn wait(copy: Pid) -> bool {
-    let Ok(Some((_, status))) = waitpid(Some(copy), WaitOptions::empty()) else { return false };
-    if status.exit_status() == Some(STATUS_MACHINE.into()) {
-        leave(STATUS_MACHINE.into());
+/// Waits for a copy, and returns its exit status. If the machine fell short, this process ends too.
+fn wait(copy: Pid) -> u8 {
+    let status = waitpid(Some(copy), WaitOptions::empty()).ok().flatten();
+    match exit_status(status.map(|(_, status)| status)) {
+        Ok(STATUS_MACHINE) => leave(STATUS_MACHINE.into()),
+        Ok(status) => status,
+        Err(crash) => crash.print(),
     }
-    status.exit_status() == Some(0)
+}
+
+/// The status with which a process of the search has exited. Unless it's 0, some process has printed the reason.
+pub fn exit_status(status: Option<WaitStatus>) -> Result<u8, Failure> {
+    match status.and_then(WaitStatus::exit_status) {
+        Some(status) if status != STATUS_PANIC => Ok(status as u8),
+        _ => Err(Failure::system("finish the exploration")(io::Error::other("a process crashed"))),
+    }
 }
 
 impl Exploration {
@@ -71,13 +83,10 @@ impl Exploration {
             self.shared.begin(depth, self.processes.into());
             match self.files.branch(fork).map_err(Failure::system("fork the exploration"))? {
                 None => leave(self.try_all(depth)),
-                Some(copy) if !wait(copy) => {
-                    return Err(Failure::System {
-                        action: "finish the exploration",
-                        source: io::Error::other("a process crashed"),
-                    });
-                }
-                Some(_) => {}
+                Some(copy) => match wait(copy) {
+                    0 => {}
+                    status => leave(status.into()),
+                },
             }
             if self.shared.stop.load(SeqCst) {
                 return Ok(());
@@ -106,7 +115,7 @@ impl Exploration {
             is_extra: false,
             ends_at_once: !self.judgement.failures,
             is_given_up: false,
-            has_failed: false,
+            status: 0,
         };
         let explorer = Rc::new(RefCell::new(explorer));
         let chooser = explorer.clone();
@@ -124,8 +133,7 @@ impl Exploration {
                 self.shared.runs.fetch_add(u64::from(!explorer.is_given_up), SeqCst);
             }
             Err(failure) => {
-                failure.report();
-                explorer.has_failed = true;
+                explorer.add_status(failure.print());
             }
         }
         explorer.end()
@@ -150,7 +158,8 @@ struct Explorer {
     ends_at_once: bool,
     /// The run ends early, because another one covers the rest.
     is_given_up: bool,
-    has_failed: bool,
+    /// The exit status of the first failure here or in a copy; 0 if there was none.
+    status: u8,
 }
 
 /// Whether two moves have the same effect in any order: two messages that reach different nodes. Time passes for all.
@@ -183,10 +192,9 @@ impl Explorer {
                     return Some(index);
                 }
                 Ok(Some(copy)) if is_extra => self.copies.push(copy),
-                Ok(Some(copy)) => self.has_failed |= !wait(copy),
+                Ok(Some(copy)) => self.add_status(wait(copy)),
                 Err(error) => {
-                    Failure::system("fork the exploration")(error).report();
-                    self.has_failed = true;
+                    self.add_status(Failure::system("fork the exploration")(error).print());
                     return self.give_up();
                 }
             }
@@ -218,15 +226,21 @@ impl Explorer {
         if self.is_extra {
             self.shared.leave();
         }
-        for copy in self.copies.drain(..) {
-            self.has_failed |= !wait(copy);
+        for copy in std::mem::take(&mut self.copies) {
+            self.add_status(wait(copy));
         }
         if self.files.are_mixed() {
             self.shared.has_mixed_files.store(true, SeqCst);
             self.shared.stop.store(true, SeqCst);
         }
         self.files.remove();
-        i32::from(self.has_failed)
+        self.status.into()
+    }
+
+    fn add_status(&mut self, status: u8) {
+        if self.status == 0 {
+            self.status = status;
+        }
     }
 
     fn go(&mut self, chosen: Move, tried: &[Move]) {
