@@ -166,7 +166,7 @@ async fn jobs_of_an_earlier_version_own_their_files() {
     let database = controller.database().await;
     controller.stop().await;
     let version_9 = "DROP TABLE submissions; DROP TABLE job_files; DROP INDEX audit_user; \
-                     ALTER TABLE results DROP COLUMN missing; DELETE FROM schema_version WHERE version = 10";
+                     ALTER TABLE results DROP COLUMN missing; DELETE FROM schema_version WHERE version >= 10";
     sqlx::raw_sql(version_9).execute(&database).await.unwrap();
     let controller = Controller::start(config(folder.path())).await;
     delete(&controller.client, &first).await;

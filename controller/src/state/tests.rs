@@ -58,7 +58,7 @@ pub(crate) fn spec(id: &str, submission: Submission) -> JobSpec {
         owner,
         submission,
         // With these numbers, a reserve seat answers before the last chosen one.
-        seed: 7,
+        seed: 1579,
         is_reseeded: false,
         followed_churn: None,
         app,

@@ -71,6 +71,9 @@ mod tests {
     fn stored_forms_are_golden() {
         let state = JobState::QueueTimeout;
         assert_eq!(to_json::<StoredJobState, _>(&state), r#""queue_timeout""#);
+        let emulation = r#""emulation":{"cores":4,"group_cores":{"a":8},"queue":30,"queueing":"fifo","pins":{"a":[0,3]},"site_names":{"listed":["x"]}}"#;
+        let submission = from_json::<StoredSubmission, Submission>(&format!("{{{emulation}}}")).unwrap();
+        assert!(to_json::<StoredSubmission, _>(&submission).contains(emulation));
         let event = r#"{"number":3,"at":1.5,"kind":"moved","position":2,"from":"a","to":"b"}"#;
         assert_eq!(to_json::<StoredEvent, _>(&from_json::<StoredEvent, JobEvent>(event).unwrap()), event);
         let ended = r#"{"number":4,"at":2.0,"kind":"instance_ended","position":2,"ending":"exit_code","detail":"","step":0,"late_ms":0.0}"#;

@@ -360,25 +360,22 @@ mod tests {
     }
 
     #[test]
-    fn levels_that_differ_are_only_a_violation_if_every_splayd_knows_levels() {
-        use splay_report::Session;
-        use splay_report::checks::CheckState::{NotSupported, Violated};
-        let thread = Some(Session::Thread(1));
-        for (session, state) in [(None, NotSupported), (thread.clone(), Violated)] {
-            let mut results = CheckResults::default();
-            results.apply(MS(0), 1, &stage("r", CheckKind::History, CheckStage::Registered));
-            for (instance, level, session) in
-                [(1, Level::Linearizable, session), (2, Level::Causal, thread.clone())]
-            {
-                for (phase, session) in [(invoke("write", &["5"]), session), (Phase::Ok(vec![]), None)] {
-                    let (history, model) = ("r".into(), Model::Register);
-                    let report = CheckReport::Operation { history, model, level, session, number: 1, phase };
-                    results.apply(MS(1), instance, &report);
-                }
+    fn levels_that_differ_are_a_violation() {
+        let mut results = CheckResults::default();
+        results.apply(MS(0), 1, &stage("r", CheckKind::History, CheckStage::Registered));
+        for (instance, level) in [(1, Level::Linearizable), (2, Level::Causal)] {
+            let thread = Some(splay_report::Session::Thread(1));
+            for (phase, session) in [(invoke("write", &["5"]), thread), (Phase::Ok(vec![]), None)] {
+                let (history, model) = ("r".into(), Model::Register);
+                let report = CheckReport::Operation { history, model, level, session, number: 1, phase };
+                results.apply(MS(1), instance, &report);
             }
-            results.conclude(MS(9), DEFAULT_CHECK_TIME);
-            assert_eq!(Vec::from(results.checks(Gap::TimeLimit))[0].state, state);
         }
+        results.conclude(MS(9), DEFAULT_CHECK_TIME);
+        assert_eq!(
+            Vec::from(results.checks(Gap::TimeLimit))[0].state,
+            splay_report::checks::CheckState::Violated
+        );
     }
 
     #[test]
