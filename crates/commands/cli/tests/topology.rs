@@ -178,7 +178,6 @@ fn simulations_run_on_topologies() {
         (&["--topology", "star:latency=40ms"], "after 0.080"),
         (&["--latency", "uniform(50ms,50ms)"], "after 0.050"),
         // One byte at 100 bits per second takes 80 ms, and its 28 bytes of headers 2.24 s, on the uplink and again on the downlink.
-        (&["--bandwidth", "100bps", "--tcp", "ideal"], "after 0.100"),
         (&["--bandwidth", "100bps"], "after 4.660"),
     ] {
         sim(options).success().stdout(contains(reported));

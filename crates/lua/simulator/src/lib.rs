@@ -53,7 +53,7 @@ use splay_lualib as _;
 
 pub use driver::{EPOCH, VirtualDriver, VirtualWaker};
 pub use model::ModelConfig;
-pub use network::{NetworkConfig, TcpModel};
+pub use network::NetworkConfig;
 pub use program::simulate_program;
 pub use simulation::{Simulation, SimulationConfig};
 pub use time::Time;

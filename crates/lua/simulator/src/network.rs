@@ -26,7 +26,6 @@ mod tcp;
 mod udp;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
@@ -49,28 +48,17 @@ use endpoints::Endpoints;
 use held::HeldMessages;
 pub use held::MessageId;
 use hosts::{HostId, HostTable};
-use ideal::{Flow, Request, StreamSender, Transmission};
+use ideal::Request;
 use ports::{Ports, Side};
 
 pub use crate::model::LOOPBACK_LATENCY;
 pub(crate) use crate::model::NO_OWNER;
-use crate::model::flow_queue::{Completion, FlowQueues};
 use crate::model::{Delivery, ModelConfig, NetworkModel, is_modelled, node};
 use crate::observer::{ConnectionId, Observation, Packet};
 use crate::recording::{EntryKind, Recorder};
 use crate::time::{Time, nanoseconds};
 
 use socket::{PendingReadiness, Socket, SocketOptions, SocketRef, SocketState, Stream, error};
-
-/// The model of connections and of limited links.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum TcpModel {
-    /// Segments, acknowledgements and congestion control: see [`splay_tcp_model::tcp`].
-    #[default]
-    Linux,
-    /// A connection has its fair share from its first byte, up to a fixed window. Headers take no bandwidth.
-    Ideal,
-}
 
 /// Configuration of the simulated network.
 #[derive(Debug, Clone)]
@@ -79,8 +67,6 @@ pub struct NetworkConfig {
     pub latency: Duration,
     /// Delay of packets that stay on their host.
     pub loopback: Duration,
-    /// The model of connections.
-    pub tcp: TcpModel,
     /// Model of the network between hosts; `None`: it only delays packets.
     pub model: Option<ModelConfig>,
     /// Time that the name service takes to answer.
@@ -96,7 +82,6 @@ impl Default for NetworkConfig {
         NetworkConfig {
             latency: Duration::from_micros(100),
             loopback: LOOPBACK_LATENCY,
-            tcp: TcpModel::Linux,
             model: None,
             name_latency: Duration::from_millis(1),
             addresses: Vec::new(),
@@ -120,7 +105,7 @@ enum Event {
     Connection(u32),
     /// The calls that a paused host has made on the connection with this number take effect.
     ResumeConnection(Owner, u32),
-    // The others belong to the ideal model.
+    // The others belong to ideal connections.
     /// A connection request is sent.
     Dial(Request),
     /// A connection request arrives.
@@ -135,12 +120,6 @@ enum Event {
     Reset { to: SocketRef },
     /// The receiver has made room for a sender that waits for it.
     Room { to: SocketRef },
-    /// A transmission is sent after waiting for a paused host.
-    Depart { from: SocketRef, transmission: Transmission },
-    /// The retransmission timer of a stream expires.
-    Retransmit { from: SocketRef, timer: u32 },
-    /// A flow has sent its first transmission over its narrowest link.
-    Completed(Completion<Flow>),
 }
 
 /// All simulated sockets and packets in flight.
@@ -170,15 +149,10 @@ pub struct Network {
     seed: Seed,
     outboxes: outbox::Outboxes,
     model: Option<Box<NetworkModel>>,
-    tcp: TcpModel,
     connections: Connections,
     links: Links<limited::Parcel>,
     /// The mappings of all hosts behind NAT, by inner address.
     mappings: NatMappings<SocketAddr>,
-    /// The sending end of every ideal stream that has sent something through a model.
-    senders: BTreeMap<SocketRef, StreamSender>,
-    /// Transmissions that wait for limited links in the ideal model.
-    queues: FlowQueues<Flow, Transmission>,
     /// Events that wait for paused hosts.
     paused: Vec<(Owner, Event)>,
     /// Messages that wait for an order to arrive; `None`: they arrive by themselves.
@@ -252,12 +226,9 @@ impl Network {
             seed,
             outboxes: outbox::Outboxes::default(),
             model: config.model.clone().map(|model| Box::new(NetworkModel::new(seed, model))),
-            tcp: config.tcp,
             connections: Connections::default(),
             links: Links::new(queues.unwrap_or_default(), seed).with_prefetch(fetch_unaligned),
             mappings: NatMappings::default(),
-            senders: BTreeMap::new(),
-            queues: FlowQueues::default(),
             paused: Vec::new(),
             held: None,
             ledger: invariants::Ledger::default(),
@@ -546,11 +517,8 @@ impl Network {
             Event::Datagram(datagram) => self.datagram(datagram),
             Event::Unreachable { to, port } => self.refused(to, port),
             Event::Named(wake) => self.answers.push(*wake),
-            Event::Depart { from, transmission } => self.leave_host(from, transmission),
-            Event::DepartDatagram(datagram) => self.resume_datagram(*datagram),
+            Event::DepartDatagram(datagram) => self.send_through_model(*datagram),
             Event::Connection(number) | Event::ResumeConnection(_, number) => self.run_connection(number),
-            Event::Retransmit { from, timer } => self.retransmit(from, timer),
-            Event::Completed(completion) => self.complete_transmission(completion),
         }
     }
 

@@ -52,8 +52,6 @@ fn all_flows_of_a_node_share_its_uplink_and_its_downlink() {
         assert_last(&times(""), 8, seconds_for(8e6, 20.0), 0.02);
         assert_last(&times("-- gather"), 8, seconds_for(8e6, 50.0), 0.02);
     }
-    let ideal = simulate(&workspace, &format!("{HOME} --latency 1ms --tcp ideal"), &[]).ended(0);
-    assert_last(&numbers(&ideal), 8, 8e6 * 8.0 / 20e6, 0.02);
 }
 
 #[test]

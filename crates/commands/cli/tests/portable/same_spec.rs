@@ -25,7 +25,7 @@ const CHOICES: [&[&str]; 18] = [
     &["", "loss=10%"],
     &["", "duplicate=0.2"],
     &["", "bandwidth=100kbps"],
-    &["", "tcp=ideal", "queueing=fifo", "queue=2"],
+    &["", "queueing=fifo", "queue=2"],
     &["", "port=99"],
     &["", "list_type=random"],
     &["", "list_size=2"],

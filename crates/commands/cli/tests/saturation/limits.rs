@@ -26,7 +26,6 @@ fn an_overflow_is_counted_and_names_its_setting() {
     let workspace = Workspace::with(BURST);
     assert_warns_once(&splay(&workspace, "sim app.lua -n 2 --bandwidth 1Gbps --for 2s"), "--queue");
     assert_eq!(workspace.result("drops.csv"), "seconds,cause,packets\n1,queue,299\n");
-    assert_warns_once(&splay(&workspace, "sim app.lua -n 2 --bandwidth 1Gbps --for 2s --tcp ideal"), "ideal");
     let file = "app = 'app.lua'\ninstances = 2\nfor = '2s'\nbandwidth = '1Gbps'\nqueue = [99, 400]\n";
     workspace.write("e.toml", &format!("{file}[[plot]]\nx = 'time'\ny = 'drops:queue'\nby = 'queue'"));
     experiment(&workspace, &["run", "e.toml"]).ended(0);

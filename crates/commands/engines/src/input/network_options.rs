@@ -14,26 +14,13 @@ use splay_model::queues::Queues;
 use splay_model::seed::Seed;
 use splay_model::topology::access_links;
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
-use splay_simulator::{NetworkConfig, TcpModel};
+use splay_simulator::NetworkConfig;
 
 use super::options::{FlagValue, Options, choice_name, options, written_as};
 use super::topology::{PlacedTopology, check_generator_units};
 
 /// One-way latency without `--latency` and `--topology`.
 const DEFAULT_LATENCY: Duration = Duration::from_millis(20);
-
-/// The values of `--tcp`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum Tcp {
-    /// Slow start, CUBIC, growing buffers and headers, as in the Linux kernel
-    Linux,
-    /// A fair share from the first byte, and a fixed window of 256 KiB
-    Ideal,
-    /// Repeats releases 0.1.0 and 0.2.0: ideal connections, and a constant latency also for packets within a host
-    #[value(hide = true)]
-    Earlier,
-}
 
 /// The values of `--queueing`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
@@ -72,7 +59,7 @@ impl From<Queues> for QueueOptions {
     }
 }
 
-written_as!(Tcp, Queueing => choice_name;);
+written_as!(Queueing => choice_name;);
 
 /// The value of `--latency`.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -175,9 +162,6 @@ options!(
         #[command(flatten)]
         #[serde(flatten)]
         queues: QueueOptions,
-        /// TCP model to simulate [default: linux].
-        #[arg(long, value_name = "MODEL", value_enum, help_heading = "Network", hide_short_help = true)]
-        tcp: Option<Tcp>,
     }
 );
 
@@ -208,16 +192,6 @@ impl NetworkOptions {
         }
     }
 
-    /// Selects the connections that releases up to 0.2.0 simulated.
-    pub fn use_ideal_tcp(&mut self) {
-        self.tcp = Some(Tcp::Ideal);
-    }
-
-    /// Selects those releases' connections, and also their latency for packets within a host.
-    pub fn use_earlier_model(&mut self) {
-        self.tcp = Some(Tcp::Earlier);
-    }
-
     /// The value of `--topology`.
     pub fn topology(&self) -> Option<&str> {
         self.topology.as_deref()
@@ -238,7 +212,7 @@ impl NetworkOptions {
         NetworkOptions { latency: latency(text).ok(), ..self.clone() }
     }
 
-    /// Refuses delays that are whole numbers without a unit. Replays accept them: recordings have some.
+    /// Refuses delays that are whole numbers without a unit.
     pub fn check_units(&self) -> Result<(), Failure> {
         self.topology.as_deref().map_or(Ok(()), check_generator_units)?;
         for (name, texts) in [("--latency", self.latency.texts()), ("--jitter", self.jitter.texts())] {
@@ -268,16 +242,7 @@ impl NetworkOptions {
         };
         let (jitter, loss) = (value(&self.jitter), value(&self.loss));
         let (duplicate, bandwidth) = (value(&self.duplicate), value(&self.bandwidth));
-        let tcp = match self.tcp {
-            None | Some(Tcp::Linux) => TcpModel::Linux,
-            Some(Tcp::Ideal | Tcp::Earlier) => TcpModel::Ideal,
-        };
         let Queues { packets: queue_packets, is_fifo } = self.queues.queues();
-        if is_fifo && tcp == TcpModel::Ideal {
-            return Err(Failure::Usage(
-                "--queueing fifo needs --tcp linux: ideal connections never fill a queue".into(),
-            ));
-        }
         let placed = match &base {
             DelaySource::Topology(topology) => Some((&**topology, &sites[..])),
             _ => None,
@@ -292,8 +257,7 @@ impl NetworkOptions {
         if let (DelaySource::AllPairs(Latency::Constant(latency)), (None, None, None, None, None, false)) =
             (&base, more)
         {
-            let loopback = if self.tcp == Some(Tcp::Earlier) { *latency } else { loopback };
-            return Ok(NetworkConfig { latency: *latency, loopback, tcp, ..NetworkConfig::default() });
+            return Ok(NetworkConfig { latency: *latency, loopback, ..NetworkConfig::default() });
         }
         let model = ModelConfig {
             jitter: jitter.unwrap_or_default(),
@@ -307,7 +271,7 @@ impl NetworkOptions {
             sites,
             ..ModelConfig::new(base)
         };
-        Ok(NetworkConfig { latency: loopback, loopback, tcp, model: Some(model), ..NetworkConfig::default() })
+        Ok(NetworkConfig { latency: loopback, loopback, model: Some(model), ..NetworkConfig::default() })
     }
 }
 
@@ -371,7 +335,6 @@ mod tests {
             (&["--latency", "0ms"], "must be more than 0"),
             (&["--latency", "soon"], "is not a duration"),
             (&["--loss", "200%"], "must be between 0 and 1"),
-            (&["--queueing", "fifo", "--tcp", "ideal"], "needs --tcp linux"),
             (&["--topology", "star", "--latency", "1ms"], "cannot be used with"),
             (&["--queue", "0"], "0 is not in 1.."),
         ];

@@ -14,7 +14,7 @@ use splay_runtime::program::Program;
 use splay_simulator::model::{DelaySource, ModelConfig};
 use splay_simulator::simulation::choices::Move;
 use splay_simulator::simulation::{Modes, SimulationConfig};
-use splay_simulator::{NetworkConfig, TcpModel};
+use splay_simulator::NetworkConfig;
 
 use super::folders::InstanceFolders;
 use super::spec::{LuaStates, SimSpec};
@@ -84,10 +84,9 @@ pub fn configuration(
             "twins cannot be added to a run: give them to `splay sim --faults`".into(),
         ));
     }
-    if network.tcp == TcpModel::Ideal
-        && faults.as_ref().is_some_and(|plan| !plan.access_schedules().is_empty())
-    {
-        return Err(Failure::Usage("`uplink` and `downlink` rules need the queues of --tcp linux".into()));
+    // A --churn file can contain faults too.
+    if rules.schedule.is_some() && faults.is_some() {
+        return Err(Failure::Usage("--schedule decides when messages arrive: faults don't apply".into()));
     }
     let schedule = rules.schedule.as_deref().map(schedule).transpose()?;
     let modes = if spec.common.sandbox {
@@ -128,7 +127,7 @@ pub fn configuration(
 }
 
 /// Whether any link, node or fault limits the bandwidth.
-pub fn limits_bandwidth(network: &NetworkConfig, scenario: &Scenario) -> bool {
+fn limits_bandwidth(network: &NetworkConfig, scenario: &Scenario) -> bool {
     let has_limits = |model: &ModelConfig| {
         model.limits_hosts()
             || matches!(&model.base, DelaySource::Topology(topology) if topology.limits_bandwidth())
@@ -138,18 +137,12 @@ pub fn limits_bandwidth(network: &NetworkConfig, scenario: &Scenario) -> bool {
         || rules.any(|rule| matches!(rule.fault, Fault::Bandwidth(..) | Fault::Access(..)))
 }
 
-/// Warns of options for queues in a network that has none, and of a model that gets them wrong.
+/// Warns of options for queues in a network that has none.
 pub fn warn_about_queues(network: &NetworkConfig, scenario: &Scenario) {
     static ONCE: Once = Once::new();
     let sets_queues =
         network.model.as_ref().is_some_and(|model| model.is_fifo || model.queue_packets.is_some());
-    let text = match limits_bandwidth(network, scenario) {
-        false if sets_queues => "no link has a bandwidth, so no packet waits in a queue; add --bandwidth",
-        true if network.tcp == TcpModel::Ideal => {
-            "with --tcp ideal, a packet occupies its whole path as soon as it's sent, so times on a busy downlink or shared \
-             link can be several times off; use the default model to measure them"
-        }
-        _ => return,
-    };
-    ONCE.call_once(|| warn(text));
+    if sets_queues && !limits_bandwidth(network, scenario) {
+        ONCE.call_once(|| warn("no link has a bandwidth, so no packet waits in a queue; add --bandwidth"));
+    }
 }

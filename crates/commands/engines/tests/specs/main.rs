@@ -55,7 +55,6 @@ const SIM: Samples = &[
     &["--loss-burst=2.5"],
     &["--duplicate=0.2"],
     &["--bandwidth=100kbps"],
-    &["--tcp=linux", "--tcp=ideal", "--tcp=earlier"],
     &["--first-port=99"],
     &["--vary-addresses"],
     &["--lua-states=auto", "--lua-states=shared", "--lua-states=separate"],

@@ -28,13 +28,6 @@ impl NetworkModel {
                 || self.pair_rate(nodes(from, to)).is_some())
     }
 
-    /// Packets of a flow that the limited links of the path queue; `None`: nothing sets the number.
-    pub(crate) fn queue_packets(&mut self, from: Owner, to: Owner) -> Option<u32> {
-        let of_topology =
-            self.path(from, to).filter(|path| !path.links.is_empty()).and_then(|path| path.queue_packets);
-        of_topology.or(self.config.queue_packets)
-    }
-
     /// The lowest rate that any fault allows from one node to another.
     pub(crate) fn pair_rate(&self, (from, to): (u32, u32)) -> Option<u64> {
         let rates = self.faults.of_pair((from, to)).filter_map(|fault| match fault {
@@ -78,13 +71,5 @@ impl NetworkModel {
         port: u16,
     ) -> Route {
         self.with_stages(hosts, port, |stages, loss| links.route(stages, loss))
-    }
-
-    /// Returns all limits of a path in bits per second, for the ideal model.
-    pub(crate) fn capacities(&mut self, from: Owner, to: Owner) -> Vec<(LinkId, u64)> {
-        let throttle = self.throttle(from, to);
-        self.with_stages((from, to), 0, |stages, _| {
-            stages.map(|stage| (stage.id, stage.bits_per_second)).chain(throttle).collect()
-        })
     }
 }

@@ -5,8 +5,6 @@
 //! numbers. So the packets of one pair do not change the random numbers of another.
 
 mod config;
-mod fair_share;
-pub(crate) mod flow_queue;
 mod known_path;
 mod latency;
 mod limits;
@@ -25,7 +23,6 @@ use splay_tcp_model::packet_size::{datagram_loss, fragments};
 use splay_tcp_model::tcp::Luck;
 
 pub use config::{DelaySource, LOOPBACK_LATENCY, ModelConfig};
-pub use fair_share::{FairShares, FlowId};
 pub(crate) use known_path::KnownPath;
 pub use latency::Latency;
 pub use nodes::FaultId;
@@ -358,19 +355,6 @@ impl NetworkModel {
     /// The mean delay without faults.
     pub(crate) fn latency(&mut self, from: Owner, to: Owner) -> Duration {
         self.way(from, to).latency.mean()
-    }
-
-    /// Mean round trip.
-    pub(crate) fn round_trip(&mut self, a: Owner, b: Owner) -> Time {
-        let mut sum = self.way(a, b).latency.mean() + self.way(b, a).latency.mean();
-        for fault in self.faults.of_pair(nodes(a, b)) {
-            if let Fault::Delay(between, least, most) = fault {
-                for covered in [covers(between, a, b), covers(between, b, a)] {
-                    sum += if covered { more(*least, *most).mean() } else { Duration::ZERO };
-                }
-            }
-        }
-        nanoseconds(sum)
     }
 
     pub(crate) fn is_behind_nat(&self, host: Owner) -> bool {

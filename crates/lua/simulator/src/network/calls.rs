@@ -11,7 +11,7 @@ use splay_drivers::real::UNKNOWN_HOST;
 
 use super::ports::Binding;
 use super::socket::{Datagrams, SocketState, error};
-use super::{Event, Network, TcpModel, ideal};
+use super::{Event, Network, ideal};
 use crate::recording::EntryKind;
 
 /// The unspecified address and port.
@@ -115,9 +115,9 @@ impl Network {
                 let here = socket.local.unwrap_or_else(|| unspecified(socket.family));
                 self.observe_close(here, stream, &socket.options);
                 let is_broken = stream.breaks_off(&socket.options);
-                self.close_stream(id, socket, is_broken);
+                self.close_stream(socket, is_broken);
             }
-            SocketState::Connecting { .. } => self.close_stream(id, socket, true),
+            SocketState::Connecting { .. } => self.close_stream(socket, true),
             SocketState::Listening(listener) => {
                 for waiting in listener.waiting {
                     self.abort(waiting);
@@ -154,7 +154,7 @@ impl Network {
 
     /// See [`splay_drivers::driver::Driver::set_option`].
     pub fn set_option(&mut self, id: SocketId, option: &SocketOption) -> io::Result<()> {
-        let (is_ideal, socket) = (self.tcp == TcpModel::Ideal, self.entry(id)?);
+        let (is_ideal, socket) = (self.holds_messages(), self.entry(id)?);
         socket.set_option(option)?;
         if is_ideal {
             ideal::limit_buffers(&mut socket.options);

@@ -5,7 +5,7 @@ use splay_model::drops::DropCause;
 
 use super::endpoints::Endpoints;
 use super::socket::SocketRef;
-use super::{Event, Fate, HostId, Network, TcpModel};
+use super::{Event, Fate, HostId, Network};
 use crate::model::is_modelled;
 
 /// A sent datagram.
@@ -41,7 +41,7 @@ impl Network {
         self.send_event(arrives, Event::Datagram(datagram));
     }
 
-    fn send_through_model(&mut self, datagram: Datagram) {
+    pub(super) fn send_through_model(&mut self, datagram: Datagram) {
         let hosts @ (here, there) = self.datagram_ends(&datagram);
         self.open_mapping(hosts, &datagram);
         let is_paused = self.is_paused(here);
@@ -49,37 +49,21 @@ impl Network {
         if !is_modelled(here, there) || !model.is_limited(here, there) {
             return self.datagram_leaves_host(datagram);
         }
-        if self.tcp == TcpModel::Ideal {
-            return self.queue_ideal_datagram(hosts, datagram);
-        }
         if is_paused {
             return self.paused.push((here, Event::DepartDatagram(Box::new(datagram))));
         }
         self.send_over_links(hosts, datagram);
     }
 
-    /// Sends a datagram that a pause has held back.
-    pub(super) fn resume_datagram(&mut self, datagram: Datagram) {
-        match self.tcp {
-            TcpModel::Linux => self.send_through_model(datagram),
-            // It has passed its links.
-            TcpModel::Ideal => self.datagram_leaves_host(datagram),
-        }
-    }
-
-    pub(super) fn lose_datagram(&mut self, hosts: (Owner, Owner), datagram: &Datagram, cause: DropCause) {
-        self.observe_loss(hosts, None, &datagram.bytes);
-        self.count_drop(cause);
-    }
-
     /// Sends a datagram from its host, unless that is paused.
-    pub(super) fn datagram_leaves_host(&mut self, mut datagram: Datagram) {
+    fn datagram_leaves_host(&mut self, mut datagram: Datagram) {
         let hosts @ (here, there) = self.datagram_ends(&datagram);
         if self.is_paused(hosts.0) {
             return self.paused.push((hosts.0, Event::DepartDatagram(Box::new(datagram))));
         }
         let Some(delivery) = self.delivery(here, there, &datagram.bytes) else {
-            return self.lose_datagram(hosts, &datagram, DropCause::Loss);
+            self.observe_loss(hosts, None, &datagram.bytes);
+            return self.count_drop(DropCause::Loss);
         };
         let mut faulted = delivery.faulted;
         if let Some(model) = self.model.as_mut().filter(|_| is_modelled(here, there)) {

@@ -6,9 +6,8 @@ use splay_drivers::driver::{Owner, SocketId, SocketOption};
 use splay_model::access::Access;
 use splay_model::faults::{AccessSchedules, CrashMode, Fault, FaultError, LinkSet, NodeSet};
 
-use super::datagrams::Datagram;
-use super::socket::{SocketRef, SocketState};
-use super::{Event, HostId, Network, Request, TcpModel};
+use super::socket::SocketRef;
+use super::{Event, HostId, Network};
 use crate::model::{DelaySource, FaultId, Latency, LinkId, ModelConfig, NetworkModel, covers, node};
 use crate::time::{Time, nanoseconds};
 
@@ -35,13 +34,13 @@ impl Network {
             }
             _ => None,
         });
-        self.reroute(|here, there| covers(between, here, there));
     }
 
     /// Begins a fault. It lasts until [`Network::end_fault`], unless it is [momentary](Fault::is_momentary).
     /// The network handles its own part: of a crash, that is the sockets, not the programs.
     pub fn begin_fault(&mut self, fault: Fault) -> Result<FaultId, FaultError> {
         fault.check()?;
+        assert!(!self.holds_messages(), "a schedule excludes faults");
         let id = self.model_for_faults().begin_fault(fault.clone());
         match fault {
             // A graceful leave closes sockets from the program.
@@ -55,9 +54,7 @@ impl Network {
                 self.crash(&nodes);
             }
             Fault::Reset(between) => {
-                let covered = |here, there| covers(&between, here, there) || covers(&between, there, here);
-                self.reset_connections(covered);
-                self.reset_ideal_streams(covered);
+                self.reset_connections(|here, there| covers(&between, here, there) || covers(&between, there, here));
             }
             Fault::Bandwidth(between, _) => self.update_pair_rates(&between),
             _ => {}
@@ -106,20 +103,6 @@ impl Network {
                 let _ = socket.set_option(&SocketOption::Linger(Some(0)));
             }
             self.close(id);
-        }
-    }
-
-    fn reset_ideal_streams(&mut self, covered: impl Fn(Owner, Owner) -> bool) {
-        let mut broken = Vec::new();
-        for (number, socket) in self.sockets.iter() {
-            let SocketState::Stream(stream) = &socket.state else { continue };
-            let (here, there) = self.ends(socket.owner, stream.peer_address);
-            if stream.ideal().is_some() && covered(here, there) {
-                broken.push(SocketRef { id: SocketId(number as u32), generation: socket.generation });
-            }
-        }
-        for end in broken {
-            self.reset(end);
         }
     }
 
@@ -185,19 +168,9 @@ impl Network {
             Some(network.hosts.owner_on(network.hosts.host_of(found.owner)))
         };
         let host = match &event {
-            // The machine still fills the socket's buffer.
-            Event::Datagram(_) if self.tcp == TcpModel::Linux => None,
-            Event::Request(Request { at, .. }) | Event::Datagram(Datagram { at, .. }) => {
-                at.map(|host| self.hosts.owner_on(host))
-            }
-            Event::Dial(Request { client, .. }) | Event::Answer { client, .. } => of(self, *client),
-            Event::Data { to, .. }
-            | Event::End { to }
-            | Event::Reset { to }
-            | Event::Room { to }
-            | Event::Unreachable { to, .. } => of(self, *to),
-            Event::Retransmit { from, .. } => self.sender_host(*from),
+            Event::Unreachable { to, .. } => of(self, *to),
             Event::ResumeConnection(host, _) => Some(*host),
+            // The machine still fills the sockets' buffers.
             _ => None,
         };
         match host.filter(|host| self.is_paused(*host)) {

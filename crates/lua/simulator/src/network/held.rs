@@ -6,7 +6,7 @@ use std::fmt;
 
 use super::datagrams::Datagram;
 use super::socket::SocketRef;
-use super::{Event, Network, TcpModel};
+use super::{Event, Network};
 use crate::model::node;
 use crate::observer::{ConnectionId, Observation, Packet};
 use crate::time::Time;
@@ -77,11 +77,11 @@ fn is_acknowledgement(bytes: &[u8]) -> bool {
 }
 
 impl Network {
-    /// Messages between nodes wait for [`Network::release`] from now on. The network must have no model. Its
-    /// connections are ideal ones, in which a write is a message.
+    /// Messages between nodes wait for [`Network::release`] from now on. The network must have neither a model nor
+    /// faults. Its connections are [ideal](super::ideal) ones, in which a write is a message.
     pub fn hold_messages(&mut self) {
         assert!(self.model.is_none(), "a model decides about the time of arrival itself");
-        (self.held, self.tcp) = (Some(Box::default()), TcpModel::Ideal);
+        self.held = Some(Box::default());
     }
 
     pub(super) fn holds_messages(&self) -> bool {

@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use splay_drivers::driver::{Owner, SocketId};
 
 use super::datagrams::Datagram;
-use super::ideal::{Flow, Transmission};
 use super::socket::{Socket, SocketRef, SocketState};
 use super::{Event, Network, Request};
 use crate::time::Time;
@@ -32,7 +31,7 @@ pub struct PacketView {
     /// Time of the arrival or event; `None`: it depends on the queues of limited links.
     pub at: Option<Time>,
     /// "datagram", "bytes", "connect", "answer", "end", "reset", "ack", "room", "unreachable" or "name"; with a
-    /// model also "departure", "retransmission" or "link".
+    /// model also "departure".
     pub what: &'static str,
     /// Sender, where it is known.
     pub from: Option<SocketAddr>,
@@ -118,27 +117,9 @@ impl Network {
                 view.what = "name";
                 None
             }
-            Event::Depart { from, transmission } => {
-                view.what = "departure";
-                if let Transmission::Bytes(bytes) = transmission {
-                    view.bytes = bytes.to_vec();
-                }
-                return Some(self.sent_by(*from, view));
-            }
             Event::DepartDatagram(datagram) => {
                 view.what = "departure";
                 return Some(of_datagram(datagram, view));
-            }
-            Event::Retransmit { from, .. } => {
-                view.what = "retransmission";
-                return Some(self.sent_by(*from, view));
-            }
-            Event::Completed(due) => {
-                view.what = "link";
-                return Some(match due.key {
-                    Flow::Stream(from) => self.sent_by(from, view),
-                    Flow::Datagrams(..) => view,
-                });
             }
         };
         if let Some(socket) = target.and_then(|target| self.live_socket(*target)) {
@@ -149,17 +130,6 @@ impl Network {
             }
         }
         Some(view)
-    }
-
-    /// Adds the addresses of a sending stream to a view.
-    fn sent_by(&self, from: SocketRef, mut view: PacketView) -> PacketView {
-        if let Some(socket) = self.live_socket(from) {
-            view.from = socket.local;
-            if let SocketState::Stream(stream) = &socket.state {
-                view.to = Some(stream.peer_address);
-            }
-        }
-        view
     }
 
     pub(super) fn live_socket(&self, which: SocketRef) -> Option<&Socket> {

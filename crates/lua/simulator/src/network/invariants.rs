@@ -13,7 +13,6 @@ pub(super) mod tests;
 use splay_drivers::driver::SocketId;
 use splay_model::invariants::are_checked;
 
-use super::ideal::Flow;
 use super::socket::{Socket, SocketRef, SocketState, Stream};
 use super::tcp::MAX_BACKLOG;
 use super::{Event, Network};
@@ -146,11 +145,6 @@ impl Network {
         let is_datagram = |event: &&Event| matches!(event, Event::Datagram(_) | Event::DepartDatagram(_));
         let mut in_flight = scheduled.chain(paused).chain(held).filter(is_datagram).count();
         in_flight += self.datagrams_in_links().count();
-        for flow in self.queues.keys() {
-            if let Flow::Datagrams(..) = flow {
-                in_flight += self.queues.waiting(flow);
-            }
-        }
         let Ledger { sent, copied, delivered, replaced, .. } = self.ledger;
         let dropped = self.counters.drops;
         assert!(

@@ -73,7 +73,7 @@ pub(super) enum SocketState {
     Fresh,
     Connecting {
         peer: Box<SocketAddr>,
-        /// `None`: the model is the ideal one.
+        /// `None`: the connection is an ideal one.
         end: Option<ConnectionEnd>,
     },
     Listening(Box<Listener>),

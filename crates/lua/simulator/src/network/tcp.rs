@@ -1,5 +1,5 @@
 //! The calls of TCP sockets, and their results. The model of the connection has its bytes and decides their times:
-//! `connections.rs` or `ideal/`.
+//! `connections/` or `ideal.rs`.
 
 use std::collections::VecDeque;
 use std::io;
@@ -11,7 +11,7 @@ use splay_drivers::driver::{ByteQueue, Family, SharedBytes, SocketId, Transport}
 use super::calls::{destination, unspecified};
 use super::endpoints::Endpoints;
 use super::socket::{Carrier, Listener, Socket, SocketRef, SocketState, Stream, error};
-use super::{EntryKind, HostId, Network, TcpModel};
+use super::{EntryKind, HostId, Network};
 
 /// Linux's default `net.core.somaxconn`.
 pub(super) const MAX_BACKLOG: u32 = 4096;
@@ -86,9 +86,10 @@ impl Network {
         self.depart(owner, move |network| {
             network.note(EntryKind::Connection, owner, b"c", &ends, b"");
             let at = network.hosts.host_at(owner, to.ip());
-            match network.tcp {
-                TcpModel::Linux => network.open_connection(client, ends, at),
-                TcpModel::Ideal => network.open_ideal(client, ends, at),
+            if network.holds_messages() {
+                network.open_ideal(client, ends, at);
+            } else {
+                network.open_connection(client, ends, at);
             }
         });
         Err(error(libc::EAGAIN))
@@ -381,17 +382,10 @@ impl Network {
     }
 
     /// Tells the peer that a socket is closed, which has been taken out. `is_broken`: by a reset.
-    pub(super) fn close_stream(&mut self, id: SocketId, socket: Socket, is_broken: bool) {
+    pub(super) fn close_stream(&mut self, socket: Socket, is_broken: bool) {
         match (socket.connection(), socket.state) {
             (Some(end), _) => self.close_connection(end, is_broken),
-            (None, SocketState::Stream(stream)) => {
-                self.close_ideal(
-                    SocketRef { id, generation: socket.generation },
-                    socket.owner,
-                    *stream,
-                    is_broken,
-                );
-            }
+            (None, SocketState::Stream(stream)) => self.close_ideal(socket.owner, &stream, is_broken),
             (None, _) => {}
         }
     }
@@ -399,7 +393,7 @@ impl Network {
     /// Drops a connection that was never accepted.
     pub(super) fn abort(&mut self, id: SocketId) {
         if let Some(socket) = self.take_out(id) {
-            self.close_stream(id, socket, true);
+            self.close_stream(socket, true);
         }
     }
 }

@@ -11,7 +11,7 @@ use splay_model::seed::Seed;
 use splay_model::seed::SplitMix64;
 use splay_model::topology::Generator;
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
-use splay_simulator::{NetworkConfig, TcpModel, VirtualDriver};
+use splay_simulator::{NetworkConfig, VirtualDriver};
 
 use super::*;
 
@@ -293,12 +293,13 @@ fn check_on(make: impl Fn(u64, &Conditions) -> (Box<dyn Driver>, SocketAddr)) {
     assert_eq!(outcomes, [Outcome::Orderly, Outcome::Reset, Outcome::HalfOpen].into());
 }
 
-fn check_simulated(tcp: TcpModel) {
+#[test]
+fn the_model_keeps_the_rules() {
     check_on(|seed, &Conditions { latency, jitter, loss, bandwidth_bps }| {
         let plain = ModelConfig::new(DelaySource::AllPairs(Latency::Constant(latency)));
         let model = Some(ModelConfig { jitter, loss, bandwidth_bps, ..plain });
         let mut driver =
-            VirtualDriver::new(Seed::new(seed), &NetworkConfig { model, tcp, ..NetworkConfig::default() });
+            VirtualDriver::new(Seed::new(seed), &NetworkConfig { model, ..NetworkConfig::default() });
         OWNERS.into_iter().for_each(|owner| driver.set_home(owner, [10, 0, 0, 1 + owner.0 as u8].into()));
         (Box::new(driver), ([10, 0, 0, 2], 5000).into())
     });
@@ -315,16 +316,6 @@ fn the_kernel_keeps_the_rules() {
             .insert(outcome.unwrap_or_else(|why| panic!("seed {seed}: {why}\n{programs:?}\n{progress:?}")));
     }
     assert_eq!(outcomes, [Outcome::Orderly, Outcome::Reset].into());
-}
-
-#[test]
-fn the_linux_model_keeps_them() {
-    check_simulated(TcpModel::Linux);
-}
-
-#[test]
-fn the_ideal_model_keeps_them() {
-    check_simulated(TcpModel::Ideal);
 }
 
 #[test]

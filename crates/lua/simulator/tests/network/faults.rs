@@ -89,25 +89,6 @@ fn delay_jitter_copies_and_order() {
 }
 
 #[test]
-fn bandwidth_narrows_and_widens_what_is_in_flight() {
-    let mut driver = ideal(2, plain());
-    let (client, server) = pair(&mut driver);
-    let id = apply(&mut driver, Fault::Bandwidth(zero_to_one(), 800_000));
-    let start = driver.now();
-    assert_eq!(driver.send(client, &[1; 100_000]).unwrap(), 100_000);
-    // 100 kB at 100 kB/s, and the delay.
-    receive(&mut driver, server, 100_000, ms(5_000)).unwrap();
-    let taken = (driver.now() - start).as_secs_f64();
-    assert!((taken - 1.02).abs() < 0.01, "{taken}");
-    let start = driver.now();
-    driver.send(client, &[1; 100_000]).unwrap();
-    pass(&mut driver, ms(500));
-    driver.network_mut().end_fault(id);
-    receive(&mut driver, server, 100_000, ms(5_000)).unwrap();
-    assert_eq!(driver.now() - start, ms(520), "the rest at once");
-}
-
-#[test]
 fn refused_flooded_and_recovered() {
     let mut driver = world(2, plain());
     listener(&mut driver, 1);
@@ -167,29 +148,25 @@ fn names_are_slow_or_unknown() {
 }
 
 #[test]
-fn packets_wait_for_a_paused_node() {
-    let mut driver = ideal(2, plain());
-    let (client, server) = pair(&mut driver);
+fn datagrams_wait_for_a_paused_node() {
+    let mut driver = world(2, plain());
     let (from, to) = (udp(&mut driver, 0), udp(&mut driver, 1));
     let id = apply(&mut driver, Fault::Pause(NodeSet::numbers([2])));
     for n in 0..3u8 {
         driver.send_to(from, &[n], at(1)).unwrap();
-        driver.send(client, &[n]).unwrap();
     }
-    // Data that the paused node sends waits too.
-    driver.send(server, b"out").unwrap();
+    // What the paused node sends waits too.
+    driver.send_to(to, b"out", at(0)).unwrap();
     pass(&mut driver, ms(5_000));
     let mut buffer = [0; 8];
-    assert_eq!(code(driver.recv_from(to, &mut buffer)), libc::EAGAIN);
-    assert_eq!(code(driver.recv(server, &mut buffer)), libc::EAGAIN);
+    assert_eq!(code(driver.recv_from(from, &mut buffer)), libc::EAGAIN);
     driver.network_mut().end_fault(id);
-    pass(&mut driver, Duration::from_micros(10));
+    pass(&mut driver, ms(21));
     for n in 0..3u8 {
         assert_eq!(driver.recv_from(to, &mut buffer).unwrap().0, 1);
         assert_eq!(buffer[0], n, "all of them, in order");
     }
-    assert_eq!(driver.recv(server, &mut buffer).unwrap(), 3);
-    assert_eq!(receive(&mut driver, client, 3, ms(30)).unwrap(), b"out");
+    assert_eq!(driver.recv_from(from, &mut buffer).unwrap().0, 3);
 }
 
 #[test]

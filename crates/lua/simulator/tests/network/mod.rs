@@ -2,7 +2,6 @@
 
 mod bandwidth;
 mod faults;
-mod ideal_streams;
 mod kernel_times;
 mod links;
 mod multicast;
@@ -16,7 +15,7 @@ use std::time::Duration;
 use splay_drivers::driver::{Driver, Family, Owner, SocketId, Transport};
 use splay_model::seed::Seed;
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
-use splay_simulator::{NetworkConfig, TcpModel, VirtualDriver};
+use splay_simulator::{NetworkConfig, VirtualDriver};
 
 const PORT: u16 = 5000;
 
@@ -42,17 +41,8 @@ fn world(hosts: u32, model: ModelConfig) -> VirtualDriver {
     seeded(hosts, model, 3)
 }
 
-/// The same with ideal connections.
-fn ideal(hosts: u32, model: ModelConfig) -> VirtualDriver {
-    world_of(hosts, model, 3, TcpModel::Ideal)
-}
-
 fn seeded(hosts: u32, model: ModelConfig, seed: u64) -> VirtualDriver {
-    world_of(hosts, model, seed, TcpModel::Linux)
-}
-
-fn world_of(hosts: u32, model: ModelConfig, seed: u64, tcp: TcpModel) -> VirtualDriver {
-    let config = NetworkConfig { model: Some(model), tcp, ..NetworkConfig::default() };
+    let config = NetworkConfig { model: Some(model), ..NetworkConfig::default() };
     let mut driver = VirtualDriver::new(Seed::new(seed), &config);
     (0..hosts).for_each(|host| driver.set_home(Owner(host), ip(host)));
     driver

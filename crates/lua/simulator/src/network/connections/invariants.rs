@@ -83,7 +83,7 @@ mod tests {
     use super::super::Attachment;
     use crate::network::invariants::tests::{CLIENT, Corruption, SERVER, assert_each_fires, stream};
     use crate::network::socket::SocketState;
-    use crate::network::{Network, TcpModel};
+    use crate::network::Network;
 
     /// The server's end of the accepted connection.
     fn server(network: &mut Network) -> &mut Attachment {
@@ -106,6 +106,6 @@ mod tests {
 
     #[test]
     fn each_invariant_fires_when_it_is_broken() {
-        assert_each_fires(TcpModel::Linux, CORRUPTIONS);
+        assert_each_fires(|_| (), CORRUPTIONS);
     }
 }

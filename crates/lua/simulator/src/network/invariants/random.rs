@@ -10,7 +10,7 @@ use splay_model::faults::{CrashMode, Fault, LinkSet, NodeSet};
 use splay_model::seed::Seed;
 
 use crate::model::{DelaySource, FaultId, Latency, ModelConfig};
-use crate::network::{Network, NetworkConfig, TcpModel};
+use crate::network::{Network, NetworkConfig};
 
 const SEEDS: u64 = 80;
 const HOSTS: usize = 3;
@@ -126,17 +126,16 @@ impl Programs {
 
 /// The low bits of the seed choose the mode.
 fn network_for(seed: u64) -> Network {
-    let tcp = [TcpModel::Linux, TcpModel::Ideal][(seed % 2) as usize];
     let plain = ModelConfig::new(DelaySource::AllPairs(Latency::Constant(Duration::from_millis(5))));
     let limited = ModelConfig { bandwidth_bps: Some(200_000), queue_packets: Some(4), ..plain };
-    let model = match seed / 2 % 4 {
+    let model = match seed % 4 {
         0 => Some(ModelConfig { is_fifo: true, ..limited }),
         1 => Some(limited),
         _ => None,
     };
     let mut network =
-        Network::new(&NetworkConfig { tcp, model, ..NetworkConfig::default() }, Seed::new(seed));
-    if seed / 2 % 4 == 3 {
+        Network::new(&NetworkConfig { model, ..NetworkConfig::default() }, Seed::new(seed));
+    if seed % 4 == 3 {
         network.hold_messages();
     }
     network

@@ -8,7 +8,7 @@ use splay_model::faults::{Fault, NodeSet};
 use splay_model::seed::Seed;
 
 use crate::network::socket::{SocketState, Stream};
-use crate::network::{Event, Network, NetworkConfig, TcpModel};
+use crate::network::{Event, Network, NetworkConfig};
 
 const SENDER: SocketId = SocketId(0);
 const RECEIVER: SocketId = SocketId(1);
@@ -26,8 +26,9 @@ fn address(owner: u8) -> SocketAddr {
 }
 
 /// Two hosts. The second has an unread datagram and unread bytes of a stream, and another datagram is on its way.
-fn busy_network(tcp: TcpModel) -> Network {
-    let mut network = Network::new(&NetworkConfig { tcp, ..NetworkConfig::default() }, Seed::new(1));
+fn busy_network(choose_mode: fn(&mut Network)) -> Network {
+    let mut network = Network::new(&NetworkConfig::default(), Seed::new(1));
+    choose_mode(&mut network);
     for owner in [0, 1] {
         network.set_home(Owner(owner.into()), address(owner).ip());
     }
@@ -45,11 +46,19 @@ fn busy_network(tcp: TcpModel) -> Network {
     assert_eq!(network.accept(LISTENER).unwrap().0, SERVER);
     network.send(CLIENT, b"bytes").unwrap();
     network.send_to(SENDER, b"first", address(1), None).unwrap();
+    release_all(&mut network);
     network.advance(2 * SECOND);
     assert_eq!(network.recv(SERVER, &mut [0; 2]).unwrap(), 2);
     network.send_to(SENDER, b"second", address(1), None).unwrap();
+    release_all(&mut network);
     network.scan();
     network
+}
+
+fn release_all(network: &mut Network) {
+    for message in network.deliverable() {
+        network.release(message);
+    }
 }
 
 pub(in crate::network) fn stream(network: &mut Network, id: SocketId) -> &mut Stream {
@@ -62,9 +71,9 @@ fn harmless_event() -> Event {
     Event::Connection(u32::MAX)
 }
 
-pub(in crate::network) fn assert_each_fires(tcp: TcpModel, corruptions: &[Corruption]) {
+pub(in crate::network) fn assert_each_fires(choose_mode: fn(&mut Network), corruptions: &[Corruption]) {
     for (name, corrupt) in corruptions {
-        let mut network = busy_network(tcp);
+        let mut network = busy_network(choose_mode);
         let outcome = catch_unwind(AssertUnwindSafe(move || {
             corrupt(&mut network);
             drop(network);
@@ -109,18 +118,22 @@ const CORRUPTIONS: &[Corruption] = &[
         let which = network.reference(LISTENER).unwrap();
         network.listener(which).unwrap().waiting.push_back(CLIENT);
     }),
+];
+
+const OF_IDEAL_STREAMS: &[Corruption] = &[
     ("unread bytes", |network| stream(network, CLIENT).unread += 1),
     ("stream windows", |network| stream(network, CLIENT).room += 1),
 ];
 
 #[test]
 fn each_invariant_fires_when_it_is_broken() {
-    assert_each_fires(TcpModel::Ideal, CORRUPTIONS);
+    assert_each_fires(|_| (), CORRUPTIONS);
+    assert_each_fires(Network::hold_messages, OF_IDEAL_STREAMS);
 }
 
 #[test]
 fn a_running_network_is_scanned_before_its_end() {
-    let mut network = busy_network(TcpModel::Linux);
+    let mut network = busy_network(|_| ());
     network.counters.drops += 1;
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         for step in 0..100 {

@@ -1,14 +1,12 @@
-//! Ideal connections: a handshake of two packets, a fixed window, and no acknowledgements. A write travels as one
-//! message. Recordings of the releases before 0.3.0 need their exact timing.
+//! The connections of a network that [holds its messages](super::held).
 //!
-//! * `accept` returns when the request arrives. The client asks again after 1, 3, 7 ... s, for 127 s.
-//! * A lost segment arrives one round trip later if three others follow it. Otherwise the timeout is one
-//!   round trip plus 200 ms, and doubles.
-//! * There is no congestion window, no delay of small writes, and no TIME_WAIT. Packets for a paused instance
-//!   wait outside its machine.
-//! * A queue drops only datagrams.
-
-mod sender;
+//! `splay explore` chooses the order in which messages arrive. With segments, acknowledgements and retransmissions, it would have
+//! to order those too. So an ideal connection has a handshake of two packets and a fixed window, and each write travels as one
+//! message. Such a network has no model and no faults, so nothing is ever lost.
+//!
+//! * `accept` returns when the request arrives. If no host has the address or the backlog is full, the client asks again after
+//!   1, 3, 7 ... s, for 127 s.
+//! * There is no congestion window, no delay of small writes, and no TIME_WAIT.
 
 use splay_drivers::driver::{Owner, SocketId};
 use splay_tcp_model::byte_queue::ByteQueue;
@@ -16,9 +14,8 @@ use splay_tcp_model::shared_bytes::SharedBytes;
 
 use super::endpoints::Endpoints;
 use super::socket::{Carrier, SocketOptions, SocketRef, SocketState, Stream};
-use super::{Event, Fate, HostId, Network};
+use super::{Event, HostId, Network};
 use crate::time::Time;
-pub(super) use sender::{Flow, StreamSender, Transmission};
 
 /// Time before the first retransmission of a connection request. It doubles each time.
 const CONNECT_RETRY_DELAY: Time = 1_000_000_000;
@@ -29,10 +26,10 @@ const MAX_CONNECT_ATTEMPTS: u32 = 7;
 /// A connection request.
 #[derive(Debug, Clone)]
 pub(super) struct Request {
-    pub(super) client: SocketRef,
+    client: SocketRef,
     pub(super) ends: Endpoints,
     /// The host of the address; `None`: no host has it.
-    pub(super) at: Option<HostId>,
+    at: Option<HostId>,
     attempt: u32,
 }
 
@@ -45,11 +42,9 @@ pub(super) struct IdealEnd {
     pub(super) window: usize,
     /// Arrival of the last transmission, which later ones may not overtake. The first is the server's answer.
     last_arrival: Time,
-    /// The same for the transmissions of the peer, whose socket may be gone.
-    last_due: Time,
 }
 
-/// Applies the limit of buffers that older kernels have.
+/// Applies Linux's traditional limit for buffers, which also bounds the window.
 pub(super) fn limit_buffers(options: &mut SocketOptions) {
     const MAX_BUFFER_BYTES: u32 = 2 * 212_992;
     options.send_buffer = options.send_buffer.min(MAX_BUFFER_BYTES);
@@ -57,7 +52,7 @@ pub(super) fn limit_buffers(options: &mut SocketOptions) {
 }
 
 fn carrier(peer: SocketRef, window: usize, last_arrival: Time) -> Carrier {
-    Carrier::Ideal(IdealEnd { peer, inbox: ByteQueue::default(), window, last_arrival, last_due: 0 })
+    Carrier::Ideal(IdealEnd { peer, inbox: ByteQueue::default(), window, last_arrival })
 }
 
 impl Network {
@@ -69,10 +64,7 @@ impl Network {
     pub(super) fn dial(&mut self, request: Request) {
         let Some(socket) = self.live_socket(request.client) else { return };
         let (here, there) = self.model_ends(self.hosts.host_of(socket.owner), request.at);
-        match self.delivery(here, there, &[]) {
-            Some(delivery) => self.events.schedule(self.now + delivery.delay, Event::Request(request)),
-            None => self.retry_request(request),
-        }
+        self.events.schedule(self.now + self.plain_delay(here, there), Event::Request(request));
     }
 
     /// Handles the arrival of a connection request.
@@ -84,15 +76,11 @@ impl Network {
         // A packet to an unknown address gets no answer.
         let Some(host) = request.at else { return self.retry_request(request) };
         let (here, there) = self.model_ends(host, Some(from));
-        // A lost answer is like none.
-        let Some(delivery) = self.delivery(here, there, &[]).filter(|_| !self.is_off(host)) else {
-            return self.retry_request(request);
-        };
-        let back = self.now + delivery.delay;
+        let back = self.now + self.plain_delay(here, there);
         let Some(listener) = self.find_listener(from, host, &request.ends) else {
             return self.events.schedule(back, Event::Answer { client, result: Err(libc::ECONNREFUSED) });
         };
-        if self.is_flooded(host) || self.listener(listener).is_some_and(|listener| listener.is_full()) {
+        if self.listener(listener).is_some_and(|listener| listener.is_full()) {
             return self.retry_request(request);
         }
         let window = self.window(client.id, listener.id);
@@ -135,35 +123,25 @@ impl Network {
         }
     }
 
-    /// Returns the peer of a stream and the arrival of a transmission that it sends now, without a model.
-    fn next_arrival(&mut self, from: SocketRef) -> Option<(SocketRef, (Owner, Owner), Time)> {
+    /// Returns the peer of a stream and the arrival of a transmission that it sends now.
+    fn next_arrival(&mut self, from: SocketRef) -> Option<(SocketRef, Time)> {
         let (owner, peer) = (self.live_socket(from)?.owner, self.stream_mut(from)?.peer_address);
         let (here, there) = self.ends(owner, peer);
         let arrives = self.now + self.plain_delay(here, there);
         let Carrier::Ideal(end) = &mut self.stream_mut(from)?.carrier else { return None };
         end.last_arrival = end.last_arrival.max(arrives);
-        Some((end.peer, (here, there), end.last_arrival))
+        Some((end.peer, end.last_arrival))
     }
 
     pub(super) fn write_ideal(&mut self, from: SocketRef, bytes: &SharedBytes) {
-        if self.model.is_some() {
-            self.send_on_stream(from, Transmission::Bytes(bytes.clone()));
-        } else if let Some((to, ends, at)) = self.next_arrival(from) {
+        if let Some((to, at)) = self.next_arrival(from) {
             self.send_event(at, Event::Data { to, from, bytes: bytes.clone() });
-            self.observe(
-                ends,
-                Fate { arrives: Some(at), faulted: false },
-                self.connection_of(from.id),
-                bytes,
-            );
         }
     }
 
     /// Ends a stream whose socket stays open.
     pub(super) fn finish_ideal(&mut self, from: SocketRef) {
-        if self.model.is_some() {
-            self.send_on_stream(from, Transmission::End);
-        } else if let Some((to, _, at)) = self.next_arrival(from) {
+        if let Some((to, at)) = self.next_arrival(from) {
             self.send_event(at, Event::End { to });
         }
     }
@@ -196,7 +174,6 @@ impl Network {
     /// Handles a reset.
     pub(super) fn reset(&mut self, to: SocketRef) {
         self.break_stream(to, libc::ECONNRESET);
-        self.remove_sender(to);
     }
 
     /// Tells a sender that its peer has read bytes. The hosts are those of the reader and of the sender.
@@ -208,37 +185,26 @@ impl Network {
         // As on Linux, a blocked sender becomes writable when a third of its window is free.
         if *blocked && *room >= end.window / 3 {
             *blocked = false;
-            let delay = self.acknowledgement(here, there);
+            let delay = self.plain_delay(here, there);
             self.events.schedule(self.now + delay, Event::Room { to: sender });
         }
     }
 
     /// Tells the peer that this end is closed, after everything that is in flight.
-    pub(super) fn close_ideal(&mut self, from: SocketRef, owner: Owner, stream: Stream, is_broken: bool) {
-        let Some(end) = stream.ideal().filter(|_| !stream.reset) else { return self.remove_sender(from) };
-        if self.model.is_some() && !is_broken {
-            return self.finish(from, owner, &stream, end);
-        }
-        let (to, last_arrival) = (end.peer, self.last_arrival(from).unwrap_or(end.last_arrival));
-        self.remove_sender(from);
-        let (here, there) = self.ends(owner, stream.peer_address);
-        if (is_broken || !stream.write_closed)
-            && let Some(delivery) = self.delivery(here, there, &[])
-        {
-            let at = last_arrival.max(self.now.saturating_add(delivery.delay));
+    pub(super) fn close_ideal(&mut self, owner: Owner, stream: &Stream, is_broken: bool) {
+        let Some(end) = stream.ideal().filter(|_| !stream.reset) else { return };
+        if is_broken || !stream.write_closed {
+            let (to, (here, there)) = (end.peer, self.ends(owner, stream.peer_address));
+            let at = end.last_arrival.max(self.now + self.plain_delay(here, there));
             self.send_event(at, if is_broken { Event::Reset { to } } else { Event::End { to } });
         }
     }
 
-    /// Sends a reset to `to`, whose peer does not exist. It follows the peer's last transmission.
+    /// Sends a reset to `to`, whose peer does not exist.
     fn send_reset(&mut self, to: SocketRef) {
         let Some(socket) = self.live_socket(to) else { return };
         let SocketState::Stream(stream) = &socket.state else { return };
         let (here, there) = self.ends(socket.owner, stream.peer_address);
-        let last_arrival = stream.ideal().map_or(0, |end| end.last_due);
-        if let Some(delivery) = self.delivery(there, here, &[]) {
-            let at = last_arrival.max(self.now.saturating_add(delivery.delay));
-            self.events.schedule(at, Event::Reset { to });
-        }
+        self.events.schedule(self.now + self.plain_delay(there, here), Event::Reset { to });
     }
 }
