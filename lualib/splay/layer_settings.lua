@@ -10,14 +10,6 @@ local concat, sort = table.concat, table.sort
 
 local Layer = {} ---@class splay.layer.Layer
 
--- Copies of the protocols of release 0.5.0 read `_members`, but a user's layer may own that field.
----@param layer table
----@param members splay.layer.members
-local function set_members(layer, members)
-  layer._splay_members = members
-  if layer._members == nil then layer._members = members end
-end
-
 local function check_setting(protocol, name, value, defaults)
   local default = defaults[name]
   if default == nil then
@@ -53,7 +45,7 @@ local function apply(self, settings)
     elseif value ~= "" then
       local members, problem = require("splay.layer_members").read(value)
       if problem then error(("setting `members` of %s: %s"):format(self.name, problem), 0) end
-      set_members(self, members)
+      self._splay_members = members
     end
   end
 end
@@ -164,7 +156,7 @@ function Layer:below(...)
     error(text:format(self.name, below.name, below.name), 0)
   end
   self.p.over = below
-  set_members(self, below._splay_members)
+  self._splay_members = below._splay_members
   return below
 end
 

@@ -179,7 +179,7 @@ function Connections:suspect(node)
 end
 
 local function greet(self, link, stream)
-  local is_duplex = core.has_duplex_links() and not self.is_stopped
+  local is_duplex = not self.is_stopped
   local connection = { socket = stream, node = link.node, link = link, is_duplex = is_duplex }
   link.connection = connection
   core.carry(stream)

@@ -72,8 +72,8 @@ local function close_link(connections, link, stream)
       return "timeout"
     end
   end
-  -- A peer that has never spoken may be of a release that only answers by closing. If it closed
-  -- before everything had reached it, that was no answer.
+  -- A peer that has never spoken can also answer by closing. If it closed before everything had
+  -- reached it, that was no answer.
   local needs_answer = is_asking and (link.connection.is_heard or not core.is_acknowledged(stream))
   link.is_delivered = link.answer ~= nil or not needs_answer and link.reason == "closed"
 end

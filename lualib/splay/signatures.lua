@@ -26,16 +26,11 @@
 --- next waits. SPLAY warns you if a `slow` or `pause` fault starts or ends with more than
 --- 10 ms of this work outstanding. To avoid that, call `events.yield` from time to time during long
 --- batches.
-local core, cpu = require "splay.signatures_core", require "splay.cpu"
+local core = require "splay.signatures_core"
 
 local M = {}
 
 local costs = { sign = 20e-6, verify = 55e-6 }
-
--- The thread waits only where a simulation repeats an earlier release.
-local function charge(operation)
-  if not core.charge(costs[operation]) then cpu.spend(costs[operation]) end
-end
 
 --- Signs a value with this node's key. Tables with equal contents get the same signature.
 ---
@@ -49,7 +44,7 @@ end
 function M.sign(value, ...)
   if select("#", ...) > 0 then error("one value expected: put several into a table", 2) end
   local signature = core.sign(value, job and job.position)
-  charge("sign")
+  core.charge(costs.sign)
   return signature
 end
 
@@ -72,7 +67,7 @@ function M.verify(node, value, signature, ...)
     node = is_node and require("splay.nodes").find(job.nodes, node)
   end
   local is_valid = core.verify(node, value, signature)
-  charge("verify")
+  core.charge(costs.verify)
   return is_valid
 end
 

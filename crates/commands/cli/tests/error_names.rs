@@ -165,11 +165,3 @@ fn an_experiment_measures_the_same_by_its_full_path_and_in_its_archive() {
     experiment(&workspace, &["pack", &file, "-o", "e.tar.gz"]).ended(0);
     says(&experiment(&workspace, &["verify", "e.tar.gz"]).ended(0), "every recording is the same");
 }
-
-/// Release 0.7.0 recorded `splay sim app/app.lua`, which prints errors of its main file and of a module.
-#[test]
-fn a_recording_with_paths_in_its_errors_still_replays() {
-    let workspace = Workspace::new();
-    std::fs::write(workspace.path().join("r.rec"), include_bytes!("released/0.7.0/errors.rec")).unwrap();
-    says(&splay_in(&workspace, "", &["replay", "r.rec"]).ended(0), "as recorded");
-}

@@ -33,12 +33,12 @@ end)
 #[ignore = "full tier: slow"]
 fn a_server_that_speaks_first_is_heard() {
     let workspace = Workspace::with(GREETINGS);
-        for network in [["--jitter", "1ms"], ["--latency", "exponential(50ms)"], ["--loss", "10%"]] {
-            let words = [&["sim", "app.lua", "-n", "2", ], &network[..]].concat();
-            assert_eq!(Outcome::of(workspace.splay(&words)).lines(), ["200 greetings"], "{words:?}");
-        }
-        let hunt = ["hunt", "app.lua", "-n", "2", "--kinds", "delay", "--seeds", "30"];
-        Outcome::of(workspace.splay(&hunt)).ended(0);
+    for network in [["--jitter", "1ms"], ["--latency", "exponential(50ms)"], ["--loss", "10%"]] {
+        let words = [&["sim", "app.lua", "-n", "2"], &network[..]].concat();
+        assert_eq!(Outcome::of(workspace.splay(&words)).lines(), ["200 greetings"], "{words:?}");
+    }
+    let hunt = ["hunt", "app.lua", "-n", "2", "--kinds", "delay", "--seeds", "30"];
+    Outcome::of(workspace.splay(&hunt)).ended(0);
 }
 
 #[test]
@@ -55,12 +55,8 @@ fn a_message_to_oneself_takes_50_microseconds_with_every_network() {
         end)"#,
     );
     workspace.write("slow.faults", "at 0s delay 1s\n");
-    let networks: [&[&str]; 4] = [
-        &[],
-        &["--loss", "100%"],
-        &["--topology", "star"],
-        &["--faults", "slow.faults"],
-    ];
+    let networks: [&[&str]; 4] =
+        [&[], &["--loss", "100%"], &["--topology", "star"], &["--faults", "slow.faults"]];
     for network in networks {
         let outcome =
             Outcome::of(workspace.splay(&[&["sim", "app.lua", "-n", "2"], network].concat())).ended(0);

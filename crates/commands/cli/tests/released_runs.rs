@@ -1,31 +1,6 @@
-//! Repeats simulations that release 0.2.0 has made of `released/0.2.0/transfer.lua`. The present model runs `same` as it
-//! was, with ideal connections. In `changed` the instances send to themselves, which took 20 ms.
+//! Command lines and tables that users have written, and that have to keep working.
 
 use crate::support::{Outcome, Workspace};
-
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/0.2.0");
-
-fn replay(name: &str, more: &[&str]) -> Outcome {
-    let workspace = Workspace::new();
-    let mut command = workspace.splay(&[&["replay", &format!("{FOLDER}/{name}.rec")], more].concat());
-    command.write_stdin(include_str!("released/0.2.0/transfer.lua"));
-    Outcome::of(command)
-}
-
-#[test]
-fn connections_keep_their_times() {
-    let said = replay("same", &[]).ended(0).err;
-    assert!(said.contains("as recorded: ") && !said.contains("has changed"), "{said}");
-}
-
-#[test]
-fn a_changed_run_names_its_release() {
-    for more in [&[][..], &["--until", "1s"], &["--page=page.html"]] {
-        let outcome = replay("changed", more).ended(9);
-        assert!(outcome.err.contains("release 0.2.0 made this recording; later"), "{outcome:?}");
-    }
-    assert!(replay("changed", &["--list"]).ended(0).out.contains("300000"));
-}
 
 #[test]
 #[ignore = "full tier: slow"]

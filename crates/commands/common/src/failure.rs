@@ -24,6 +24,9 @@ use crate::shipped;
 /// There is no controller, or it refuses the user.
 pub const STATUS_NOT_LOGGED_IN: u8 = 8;
 
+/// Exit status if two runs that should be the same differ.
+pub const STATUS_DIFFERS: u8 = 9;
+
 /// Exit statuses of runs, for `--help`.
 pub const STATUSES: &str = "\
 Exit status:
@@ -102,6 +105,9 @@ pub enum Failure {
     /// A recording cannot be read.
     #[error("cannot read the recording `{path}`: {source}")]
     Recording { path: PathBuf, source: io::Error },
+    /// This build can't repeat a stored run.
+    #[error("{0}")]
+    NotRepeated(String),
     /// A file of the user has an error at a known position.
     #[error("{}:{error}\n{}", path.display(), error.excerpt())]
     Source { path: PathBuf, error: SourceError },
@@ -257,6 +263,7 @@ impl Failure {
                 ErrorCode::Unauthorized | ErrorCode::Forbidden => STATUS_NOT_LOGGED_IN,
                 _ => 9,
             },
+            Failure::NotRepeated(_) => STATUS_DIFFERS,
             Failure::Testbed(_) => 14,
             Failure::Interrupted => STATUS_INTERRUPTED,
             Failure::Memory { .. } | Failure::Shortage => STATUS_MACHINE,

@@ -1,7 +1,6 @@
 //! What all commands of `splay` share, whether or not they run a program: errors and their hints, child processes, temporary
 //! folders, and the files of programs and of the bundled applications.
 
-pub mod copies;
 pub mod excerpt;
 pub mod failure;
 pub mod hints;

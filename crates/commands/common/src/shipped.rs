@@ -5,7 +5,6 @@
 //! bundled experiment, get a copy [in the user's cache](on_disk).
 
 mod contents;
-pub mod released;
 
 use std::fs;
 use std::io;
@@ -17,7 +16,8 @@ use clap::builder::{PathBufValueParser, TypedValueParser};
 pub use splay_files::bundled::path_in_apps;
 use splay_files::bundled::{self, BUNDLED};
 use splay_model::similarity::most_similar;
-use splay_runtime::registry::{bundled_file, bundled_files, bundled_module};
+use splay_runtime::registry::bundled_files;
+pub use splay_runtime::registry::{bundled_file as file, bundled_module as module};
 use splay_runtime::requires::{module_files, required};
 
 use contents::{APPLICATIONS, FIGURE_FILES, digest};
@@ -56,14 +56,11 @@ pub fn find(name: &str) -> Option<&'static Application> {
     APPLICATIONS.binary_search_by_key(&name, |application| application.name).ok().map(|at| &APPLICATIONS[at])
 }
 
-/// The content of a file, by its path in apps/. A path such as `0.4.0/raft.lua` selects an earlier release.
-pub fn file(path: &str) -> Option<&'static [u8]> {
-    bundled_file(path).or_else(|| released::file(path))
-}
-
-/// The text of a module that `require` finds without a copy. That includes the helpers of [old copies](crate::copies).
-pub fn module(name: &str) -> Option<&'static [u8]> {
-    bundled_module(name).or_else(|| released::file(&module_files(name)[0]))
+/// Returns a note if a bare name such as `chord` has selected the bundled application, although there is a different `chord.lua` here.
+pub fn note_on_unused_copy(app: &Path) -> Option<String> {
+    let name = path_in_apps(app)?;
+    let differs = fs::read(name).ok()? != file(name)?;
+    differs.then(|| format!("running the bundled application; to run your own file, write {name}"))
 }
 
 /// Returns names of applications that are similar to an unknown name.

@@ -1,14 +1,12 @@
 //! The Lua files that this process loads. Every program and module is read through this file, from the command's [`snapshot`], so
 //! a run can record exactly what it ran.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use crate::bundled::BUNDLED;
 use crate::file_state::Use;
-use crate::paths::plain;
 pub use crate::record::{LoadedFile, Origin};
 use crate::record::{Record, with_file, with_record};
 use crate::{caller, snapshot, uses};
@@ -16,11 +14,7 @@ use crate::{caller, snapshot, uses};
 /// Simulated instances keep their own files below this folder. Those are data of the run, not code of the program.
 const OWN_FILES: &str = "/proc";
 
-/// For each file, by its [`plain`] path: the modules that it requires, and the ones that it gets instead.
-pub type RenamedModules = BTreeMap<PathBuf, BTreeMap<String, String>>;
-
 static IS_RECORDED: OnceLock<()> = OnceLock::new();
-static RENAMED: OnceLock<RenamedModules> = OnceLock::new();
 
 /// Starts to record the loaded files.
 pub fn start() {
@@ -43,7 +37,7 @@ pub fn load(path: &Path, module: Option<&str>) -> io::Result<Vec<u8>> {
     if !path.starts_with(OWN_FILES) {
         note_load(path, Origin::File(path.to_owned()), module, &source);
     }
-    Ok(with_renamed_modules(path, source))
+    Ok(source)
 }
 
 /// Returns the text of a shipped module in order to run it. `built_in` is this build's text, which a restored one replaces.
@@ -56,36 +50,7 @@ pub fn load_shipped(module: &str, built_in: Option<&[u8]>) -> io::Result<Option<
         None => return Ok(None),
     };
     note_load(&path, Origin::Shipped(in_apps), Some(module), &source);
-    Ok(Some(with_renamed_modules(&path, source)))
-}
-
-/// Makes some files get other modules than the ones that they name, for the rest of this process.
-///
-/// `package.loaded` has one entry for each name, so two versions of a module need two names. The names are replaced in the text
-/// as it's loaded, which also works in the sandbox and on a testbed. Results and recordings keep the user's own text.
-pub fn rename_modules(renamed: RenamedModules) {
-    RENAMED.get_or_init(|| renamed);
-}
-
-/// See [`rename_modules`].
-pub fn renamed_modules() -> RenamedModules {
-    RENAMED.get().cloned().unwrap_or_default()
-}
-
-fn with_renamed_modules(path: &Path, source: Vec<u8>) -> Vec<u8> {
-    let Some(names) = RENAMED.get().and_then(|renamed| renamed.get(plain(path))) else {
-        return source;
-    };
-    let is_quote = |byte: &u8| b"\"'".contains(byte);
-    let mut renamed = Vec::with_capacity(source.len());
-    // A string literal without escapes is one of these parts, followed by its closing quote.
-    for part in source.split_inclusive(is_quote) {
-        let (text, quote) = part.split_at(part.len() - 1);
-        let other = str::from_utf8(text).ok().and_then(|name| names.get(name));
-        renamed.extend(other.map_or(text, String::as_bytes));
-        renamed.extend(quote);
-    }
-    renamed
+    Ok(Some(source))
 }
 
 fn note_load(path: &Path, origin: Origin, module: Option<&str>, source: &[u8]) {

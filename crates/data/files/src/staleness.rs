@@ -43,7 +43,7 @@ struct ReadFile {
     /// As the program wrote it: absolute, or relative to the working folder.
     path: FileName,
     content: Content,
-    /// Whether the run has loaded it as Lua code. Release 0.4.0 does not say.
+    /// Whether the run has loaded it as Lua code.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_code: bool,
 }
@@ -161,7 +161,7 @@ impl ReadFiles {
             let moved = path.strip_prefix(&self.program_folder).map(|rest| folder_of(program).join(rest));
             (moved.unwrap_or_else(|_| path.to_owned()), file)
         });
-        // Release 0.4.0 has listed shipped files too.
+        // A stored list may name bundled files, which never make a run stale.
         all.filter(|(path, _)| path_in_apps(path).is_none())
     }
 

@@ -10,8 +10,7 @@
 //!
 //! The header is JSON: the options of the run, `build` (the version and a hash of the executable) and
 //! `application` (a hash of the compiled main file). An address is a length (4 or 16), the IP address, and
-//! the port (big-endian). The hash covers the kinds 1 to 10, before compression. All releases write version
-//! 2; the recordings of 0.1.0 have no results and notes.
+//! the port (big-endian). The hash covers the kinds 1 to 10, before compression. Results and notes are optional.
 
 pub mod difference;
 mod notes;

@@ -18,7 +18,7 @@ use std::time::Duration;
 use splay_drivers::disk::FileUse;
 use splay_drivers::driver::Owner;
 use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioReport, Twin};
-use splay_model::seed::{Purpose, Seeding};
+use splay_model::seed::Purpose;
 use splay_model::{ListError, NodeLists};
 use splay_runtime::host::{
     CheckReport, ETCD_INSTANCE, EndReason, InstanceConfig, InstanceMode, OutputStream, Report, WorkerConfig,
@@ -173,9 +173,6 @@ impl Simulation {
         });
         let worker_config = WorkerConfig { slice: config.slice };
         let mut worker = Worker::new(Box::new(driver), worker_config, reported);
-        if config.seed.seeding > Seeding::V1 {
-            worker.keep_instants_whole();
-        }
         worker.leave_out_of_checks(faulty);
         worker.totals().table_seed.set(config.seed.derive(Purpose::TableOrder));
         worker.set_cpu_model(config.cpu_model);

@@ -3,18 +3,18 @@
 
 use std::path::Path;
 
-use splay_model::seed::Seeding;
+use splay_model::seed::Seed;
 use splay_runtime::program::Program;
 
 use crate::repeat::simulate;
 
-/// The recordings of `splay sim APP -n 20 --for 120s --seeding 1`: number of entries and hash.
+/// The recordings of `splay sim APP -n 20 --for 120s`: number of entries and hash.
 const RECORDINGS: [(&str, &str); 5] = [
-    ("chord", "3724 96a112fff8d27b8b205ce3814e89ffce"),
-    ("cyclon", "1149 edc86d83b9054ef17911a13d5fdbe47e"),
-    ("kademlia", "3888 90007e5bed1abddbf1f76b58c39514fe"),
-    ("pastry", "4146 69ff0132177c0e2bc61e701bc5bd03f6"),
-    ("vivaldi", "14203 a8b804f454e2ea91cb083d7c1d72d8d2"),
+    ("chord", "3867 93080c760d271bb60822efef7d153727"),
+    ("cyclon", "1152 6bf1ae15fe7c9cb65c5f568260ffa029"),
+    ("kademlia", "3950 eded271ac98b027dac1815360e2f5681"),
+    ("pastry", "4188 bbfa2705829a29d0b63e47fd48bd7775"),
+    ("vivaldi", "14235 d806a0aec2aadc0b2539c5bfefa526d3"),
 ];
 
 #[test]
@@ -22,7 +22,7 @@ fn recordings_stay_as_they_are() {
     for (app, expected) in RECORDINGS {
         let file =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../apps").join(app).with_extension("lua");
-        let (fingerprint, lines) = simulate(Program::load(&file).expect("loads"), Seeding::V1.seed(1), 20);
+        let (fingerprint, lines) = simulate(Program::load(&file).expect("loads"), Seed::new(1), 20);
         assert_eq!(fingerprint, format!("fingerprint {expected}"), "{app}: {}", lines.join("\n"));
     }
 }

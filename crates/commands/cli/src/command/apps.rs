@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use splay_common::copies::marked;
 use splay_common::failure::Failure;
 use splay_common::shipped::{all, find, similar_names};
 
@@ -123,7 +122,7 @@ fn show(name: &str) -> Result<String, Failure> {
 fn copy(name: &str) -> Result<String, Failure> {
     let application = find(name).ok_or_else(|| Failure::Usage(unknown(name)))?;
     let path = PathBuf::from(application.name).with_extension("lua");
-    write_new(&path, &String::from_utf8_lossy(&marked(application.source.as_bytes())))?;
+    write_new(&path, application.source)?;
     let mut text = format!("written: {}\n", path.display());
     for name in &application.needed_files()[1..] {
         let path = Path::new(name);
@@ -135,7 +134,6 @@ fn copy(name: &str) -> Result<String, Failure> {
             Ok(_) => writeln!(text, "kept:    {}, which already exists", path.display()),
             Err(_) => {
                 let content = splay_common::shipped::file(name).expect("a bundled file");
-                let content = if name.ends_with(".lua") { marked(content) } else { content.to_vec() };
                 let write = std::fs::write(path, content);
                 write.map_err(|source| Failure::Write { path: path.to_owned(), source })?;
                 writeln!(text, "written: {}", path.display())

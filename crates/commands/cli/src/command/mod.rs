@@ -48,8 +48,8 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 use clap::builder::styling::{AnsiColor, Styles};
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use splay_common::copies;
 use splay_common::failure::Failure;
+use splay_common::shipped;
 use splay_common::snapshot::{self, Scope};
 use splay_engines::run::task::RunTask;
 use splay_engines::sim::task::SimTask;
@@ -250,14 +250,11 @@ pub fn execute(cli: Cli, is_child: bool) -> Result<ExitCode, Failure> {
     if !is_child {
         snapshot::start_or_warn(cli.command.snapshot_scope());
     }
-    if let Some(program) = cli.command.program() {
-        let notes = copies::use_helpers_of_their_release(program);
-        if !is_child {
-            for text in notes.into_iter().chain(copies::note_on_unused_copy(program)) {
-                splay_reporters::warnings::note(&text);
-            }
-            lint_first::warn_of_mistakes(program, &cli.extent);
+    if !is_child && let Some(program) = cli.command.program() {
+        if let Some(text) = shipped::note_on_unused_copy(program) {
+            splay_reporters::warnings::note(&text);
         }
+        lint_first::warn_of_mistakes(program, &cli.extent);
     }
     // An experiment says what an edit means for its stored runs, and a replay has no results.
     let reports_changes = !is_child && !matches!(cli.command, Command::Experiment(_) | Command::Replay(_));

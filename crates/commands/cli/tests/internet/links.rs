@@ -41,8 +41,7 @@ fn account(outcome: &Outcome, may_vanish: &str) -> usize {
 #[ignore = "full tier: slow"]
 fn messages_arrive_once_and_in_order_while_both_ends_open_and_close_links() {
     let workspace = Workspace::with(include_str!("links.lua"));
-    let networks =
-        ["--latency 10ms", "--jitter 8ms --loss 2%", "--bandwidth 20Mbps"];
+    let networks = ["--latency 10ms", "--jitter 8ms --loss 2%", "--bandwidth 20Mbps"];
     for seed in 0..24 {
         let line = format!("-n 3 --seed {seed} {} -- 3 300", networks[seed % 3]);
         assert_eq!(account(&simulate(&workspace, &line, &[]).ended(0), ""), 0, "{line}");

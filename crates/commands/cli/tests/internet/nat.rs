@@ -47,8 +47,8 @@ fn sorted(mut lines: Vec<&str>) -> Vec<&str> {
 #[test]
 fn only_replies_get_in() {
     let workspace = Workspace::with(DOORS);
-        let outcome = simulate(&workspace, "-n 3 --groups home=1:nat", &["--", "long"]).ended(0);
-        assert_eq!(sorted(outcome.lines()), [&EXPECTED[..], &["timely datagram from 2"]].concat());
+    let outcome = simulate(&workspace, "-n 3 --groups home=1:nat", &["--", "long"]).ended(0);
+    assert_eq!(sorted(outcome.lines()), [&EXPECTED[..], &["timely datagram from 2"]].concat());
 }
 
 #[test]

@@ -92,12 +92,6 @@ fn layers_know_groups() {
 }
 
 #[test]
-fn a_protocol_over_the_released_service_of_pbft_runs() {
-    let workspace = Workspace::with(include_str!("../released/0.3.0/hotstuff.lua"));
-    says(&workspace, "sim app.lua -n 5 -- replicas=4 crash=1", 0, "log correct: 4 nodes, 4 replicas");
-}
-
-#[test]
 fn an_experiment_varies_the_settings_of_a_users_layer() {
     let workspace = Workspace::with(
         "require('splay.cli').parameters {} require('splay.measure')('size', require('mine').p.size)",

@@ -1,10 +1,11 @@
 //! Runs, copies and saved failures keep their meaning in another folder, on another engine and in a later release.
 
 mod copies;
+mod habits;
 mod modules;
+mod other_releases;
 mod recordings;
 mod same_spec;
-mod upgrades;
 
 use std::path::Path;
 

@@ -13,8 +13,8 @@ use splay_model::quantity::{check_delay_unit, duration, rate, share};
 use splay_model::queues::Queues;
 use splay_model::seed::Seed;
 use splay_model::topology::access_links;
-use splay_simulator::model::{DelaySource, Latency, ModelConfig};
 use splay_simulator::NetworkConfig;
+use splay_simulator::model::{DelaySource, Latency, ModelConfig};
 
 use super::options::{FlagValue, Options, choice_name, options, written_as};
 use super::topology::{PlacedTopology, check_generator_units};
@@ -331,7 +331,7 @@ mod tests {
 
     #[test]
     fn invalid_options_are_rejected() {
-        let cases: [(&[&str], &str); 6] = [
+        let cases: [(&[&str], &str); 5] = [
             (&["--latency", "0ms"], "must be more than 0"),
             (&["--latency", "soon"], "is not a duration"),
             (&["--loss", "200%"], "must be between 0 and 1"),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender};
-use splay_common::failure::{Failure, STATUS_BROKEN};
+use splay_common::failure::{Failure, STATUS_BROKEN, STATUS_DIFFERS};
 use splay_model::quantity::{duration_text, positive_duration};
 use splay_runtime::host::{Completion, EvaluationOutcome, OutputStream};
 use splay_simulator::Simulation;
@@ -16,7 +16,7 @@ use super::inspect;
 use super::rerun::Setup;
 use super::stepper::{EventFilter, NodeEvent, Stepper};
 use crate::prompt::{self, EVENT_QUEUE_LENGTH, Session, SessionEvent};
-use crate::sim::compare::{STATUS_DIFFERS, describe_difference};
+use crate::sim::compare::describe_difference;
 use crate::sim::recording::Header;
 
 const HELP: [&str; 14] = [
@@ -96,7 +96,7 @@ pub fn open(
     let broke = || Failure::Worker(std::io::Error::other("the simulation crashed"));
     let (now, difference) = became_ready.recv().map_err(|_| broke())??;
     if let Some(text) = difference {
-        splay_common::failure::print_status(&header.explain(&text));
+        splay_common::failure::print_status(&super::other_release::explain(&header.version, &text));
         return Ok(ExitCode::from(STATUS_DIFFERS));
     }
     if !code.is_empty() {

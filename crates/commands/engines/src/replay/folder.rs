@@ -5,21 +5,35 @@
 
 use std::path::{Path, PathBuf};
 
+use serde::Deserialize;
 use splay_common::failure::{Failure, print_status};
 use splay_common::temporary::TemporaryFolder;
 use splay_reporters::results::{read, read_if_present};
 
-use crate::sim::run_reporter::{SIMULATION, SimulationFile};
+use super::other_release;
+use crate::sim::run_reporter::SIMULATION;
 use crate::sim::saved_failure::RECORDING;
 use crate::sim::spec::SimSpec;
 use crate::sim::task::SimTask;
+use crate::spec::RELEASE;
 
 pub enum Found {
     Stored(PathBuf),
     /// A new recording, and the folder that contains it.
     Remade(PathBuf, TemporaryFolder),
-    /// The simulation no longer gives the same run. The user has been told.
-    Different,
+}
+
+/// The part of simulation.json that identifies a run. Some releases have no hash of the results.
+#[derive(PartialEq, Deserialize)]
+struct Hashes {
+    recording: String,
+    results: Option<String>,
+}
+
+/// The part of options.json that every release writes.
+#[derive(Deserialize)]
+struct Origin {
+    version: String,
 }
 
 /// `folder` contains the results of one command, or is `runs/APP`.
@@ -39,8 +53,15 @@ pub fn find_recording(folder: &Path) -> Result<Found, Failure> {
     }
 }
 
-fn record_again(folder: &Path, original: &SimulationFile) -> Result<Found, Failure> {
-    let spec: SimSpec = read(&folder.join("options.json"))?;
+fn record_again(folder: &Path, original: &Hashes) -> Result<Found, Failure> {
+    let options = folder.join("options.json");
+    let Origin { version } = read(&options)?;
+    let not_repeated = |problem| Failure::NotRepeated(other_release::explain(&version, problem));
+    let spec = match read(&options) {
+        Ok(spec) => SimSpec { version: RELEASE.to_owned(), ..spec },
+        Err(_) if version != RELEASE => return Err(not_repeated("this release doesn't support its options")),
+        Err(error) => return Err(error.into()),
+    };
     print_status(&format!("{} has no recording, so simulating the run again", folder.display()));
     let temporary = TemporaryFolder::create("replay")?;
     let (recording, runs) = (temporary.path().join("run.rec"), temporary.path().join("runs"));
@@ -52,16 +73,11 @@ fn record_again(folder: &Path, original: &SimulationFile) -> Result<Found, Failu
     command.current_dir(working_folder.unwrap_or_else(|| ".".into()));
     // Its status doesn't matter, because the original run may have failed too.
     command.status().map_err(Failure::system("start a simulation"))?;
-    match read_if_present::<SimulationFile>(&result)? {
-        Some(again) if (&again.recording, &again.results) == (&original.recording, &original.results) => {
-            Ok(Found::Remade(recording, temporary))
-        }
-        _ => {
-            print_status(
-                "the run differs from the original, perhaps because its files or SPLAY have changed; \
-                 to keep a run together with its files, use `splay sim --record`",
-            );
-            Ok(Found::Different)
-        }
+    if read_if_present(&result)?.as_ref() != Some(original) {
+        return Err(not_repeated(
+            "the run differs from the original, perhaps because its files or SPLAY have changed; \
+             to keep a run together with its files, use `splay sim --record`",
+        ));
     }
+    Ok(Found::Remade(recording, temporary))
 }

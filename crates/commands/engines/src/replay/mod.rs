@@ -8,6 +8,7 @@ mod extract;
 mod folder;
 mod inspect;
 mod notes;
+mod other_release;
 mod repeat;
 mod rerun;
 mod restore;
@@ -20,7 +21,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
-use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
+use serde::de::IgnoredAny;
+use splay_common::failure::{Failure, STATUS_DIFFERS, STATUS_INTERRUPTED, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_model::quantity::{duration, duration_text};
 use splay_report::{CheckReport, Report};
@@ -28,7 +30,7 @@ use splay_reporters::instance_set::InstanceSet;
 use splay_simulator::recording::{EntryKind, Recorder};
 use splay_viewer::{PageHead, write_page};
 
-use crate::sim::compare::{STATUS_DIFFERS, describe_difference};
+use crate::sim::compare::describe_difference;
 use crate::sim::recording::Trailer;
 use crate::sim::saved_failure::violation_beside;
 use crate::sim::{listing, recording};
@@ -76,7 +78,7 @@ Exit status:
   3    the recording, or a file that it doesn't contain, is missing, unreadable or changed
   4    the application's file is not valid Lua
   6    --extract: the folder already exists or can't be written
-  9    the run differs from its recording
+  9    the run differs from its recording, or only the release that made it can repeat it
   130  interrupted";
 
 /// Replay a recorded simulation and inspect it.
@@ -131,7 +133,6 @@ pub fn execute(mut args: ReplayArgs) -> Result<ExitCode, Failure> {
         match folder::find_recording(&args.file)? {
             Found::Stored(file) => args.file = file,
             Found::Remade(file, folder) => (args.file, _temporary) = (file, Some(folder)),
-            Found::Different => return Ok(ExitCode::from(STATUS_DIFFERS)),
         }
     }
     if let Some(folder) = &args.extract {
@@ -204,7 +205,8 @@ fn list(args: &ReplayArgs) -> Result<ExitCode, Failure> {
 /// Describes the violation that the recorded run had, without repeating that run.
 fn recorded_verdict(recording: &Path) -> Option<String> {
     // Opening a pipe again could wait forever.
-    let trailer = if recording.is_file() { Trailer::read(recording).ok().flatten() } else { None };
+    let trailer =
+        if recording.is_file() { Trailer::<IgnoredAny>::read(recording).ok().flatten() } else { None };
     let violation = trailer.and_then(|trailer| trailer.violation).or_else(|| violation_beside(recording))?;
     Some(format!("the recorded run violated `{}`: {}", violation.name, violation.message))
 }
@@ -216,9 +218,10 @@ fn show_page(args: &ReplayArgs, file: Option<&Path>) -> Result<ExitCode, Failure
     let (setup, header, _folders) = Setup::open(args)?;
     let (spec, program) = setup.run();
     let head = PageHead { served: file.is_none(), ..spec.page_head()? };
-    let run = repeat_run(&spec, &head, &program, Recorder::checking(setup.reader()?))?;
+    let run = repeat_run(&spec, &head, &program, Recorder::checking(setup.reader()?))
+        .map_err(|failure| other_release::attribute(&header.version, failure))?;
     if let Some(difference) = run.difference {
-        print_status(&header.explain(&difference));
+        print_status(&other_release::explain(&header.version, &difference));
         return Ok(ExitCode::from(STATUS_DIFFERS));
     }
     run.data.print_omissions();
@@ -296,7 +299,10 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
             ExitCode::SUCCESS
         }
         Some(difference) => {
-            print_status(&header.explain(&describe_difference(difference, ["recorded", "now"])));
+            print_status(&other_release::explain(
+                &header.version,
+                &describe_difference(difference, ["recorded", "now"]),
+            ));
             if let Some(verdict) = verdict {
                 print_status(&verdict);
             }

@@ -10,17 +10,17 @@ use splay_common::failure::{Failure, print_status};
 use splay_common::temporary::TemporaryFolder;
 use splay_runtime::host::Report;
 use splay_runtime::program::Program;
+use splay_simulator::Simulation;
 use splay_simulator::recording::difference::Difference;
 use splay_simulator::recording::{EntryKind, Reader, Recorder};
 use splay_simulator::simulation::Progress;
-use splay_simulator::{NetworkConfig, Simulation, TcpModel};
 
-use super::ReplayArgs;
 use super::restore::restore;
+use super::{ReplayArgs, other_release};
 use crate::sim::folders::InstanceFolders;
 use crate::sim::recording::Header;
 use crate::sim::spec::SimSpec;
-use crate::sim::{options, recording, release};
+use crate::sim::{options, recording};
 use crate::spec::RELEASE;
 
 /// Simulation steps between two comparisons.
@@ -53,29 +53,17 @@ impl Setup {
         // SAFETY: a replay starts its threads only after this.
         let spec = unsafe { restore(&recording, &header, args.saved) }?;
         if header.version != RELEASE {
-            let model = if release::has_earlier_model(&header.version) {
-                ", so it runs with --tcp ideal"
-            } else if release::has_earlier_links(&header.version)
-                && let network @ NetworkConfig { tcp: TcpModel::Linux, .. } = options::network(&spec)?
-                && options::limits_bandwidth(&network, &options::scenario(&spec)?)
-            {
-                ", whose times on bandwidth-limited links were wrong, so only that release repeats it exactly"
-            } else {
-                ""
-            };
-            print_status(&format!("it was recorded by release {}{model}", header.version));
+            print_status(&format!("it was recorded by release {}", header.version));
         } else if recording::build() != header.build {
             print_status("it was recorded by another build of splay");
         }
-        let program = Arc::new(spec.load_program()?);
+        let program =
+            spec.load_program().map_err(|failure| other_release::attribute(&header.version, failure))?;
         // A recording without its files has only a hash of the main one.
-        if spec.files.is_none()
-            && !release::has_earlier_bytecode(&header.version)
-            && recording::fingerprint(&program) != header.application
-        {
+        if spec.files.is_none() && recording::fingerprint(&program) != header.application {
             print_status(&format!("{} has changed since it was recorded", spec.common.app.display()));
         }
-        Ok((Setup { recording, spec, program }, header, folders))
+        Ok((Setup { recording, spec, program: Arc::new(program) }, header, folders))
     }
 
     /// The spec and the program of the recorded run.
@@ -98,9 +86,11 @@ impl Setup {
         sink: impl FnMut(Report) + 'static,
     ) -> Result<(Simulation, InstanceFolders), Failure> {
         let files = InstanceFolders::temporary("replay")?;
-        let network = options::network(&self.spec)?;
-        let scenario = options::scenario(&self.spec)?;
-        let config = options::configuration(&self.spec, &scenario, self.program.clone(), network, &files)?;
+        let configure = || {
+            let (network, scenario) = (options::network(&self.spec)?, options::scenario(&self.spec)?);
+            options::configuration(&self.spec, &scenario, self.program.clone(), network, &files)
+        };
+        let config = configure().map_err(|failure| other_release::attribute(&self.spec.version, failure))?;
         let mut simulation = Simulation::new(config, Recorder::checking(self.reader()?), sink)?;
         simulation.worker().keep_interpreter();
         Ok((simulation, files))

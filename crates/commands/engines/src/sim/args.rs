@@ -144,7 +144,7 @@ pub struct SimArgs {
 }
 
 impl SimArgs {
-    /// Parses the words behind `splay sim`: the command in an old recording.
+    /// Parses the words behind `splay sim`: the command in a killed run's recording.
     pub fn from_words(words: &[impl AsRef<OsStr>]) -> Result<SimArgs, clap::Error> {
         #[derive(Parser)]
         #[command(no_binary_name = true)]

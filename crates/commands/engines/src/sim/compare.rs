@@ -3,7 +3,7 @@
 use std::io;
 use std::process::ExitCode;
 
-use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
+use splay_common::failure::{Failure, STATUS_DIFFERS, STATUS_INTERRUPTED, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_common::pool::execute_all;
 use splay_common::temporary::TemporaryFolder;
@@ -18,16 +18,13 @@ use super::saved_failure::SavedFailure;
 use super::spec::SimSpec;
 use super::task::SimTask;
 
-/// Two runs of the same simulation differ.
-pub const STATUS_DIFFERS: u8 = 9;
-
 /// Additional size of the second run's environment. It moves the stack, so that results that depend on
 /// addresses differ.
 const PADDING_BYTES: usize = 4321;
 
 pub fn verify(args: &SimArgs) -> Result<ExitCode, Failure> {
     let spec = SimSpec::simulated(args)?;
-    let saved_failure = SavedFailure::open(&spec, &args.world.results.runs)?;
+    let saved_failure = SavedFailure::open(&spec)?;
     // Errors of the application and the network are reported once.
     Program::load(&spec.common.app)?;
     super::options::network(&spec)?;

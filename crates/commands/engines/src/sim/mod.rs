@@ -12,7 +12,6 @@ mod notable;
 pub mod options;
 pub mod prefix;
 pub(crate) mod recording;
-pub mod release;
 pub mod run;
 pub(crate) mod run_reporter;
 pub mod saved_failure;
@@ -37,20 +36,13 @@ pub fn check(task: SimTask) -> Result<(), Failure> {
 }
 
 /// Runs one simulation, one for each seed, or two to compare.
-pub fn execute(mut args: SimArgs) -> Result<ExitCode, Failure> {
+pub fn execute(args: SimArgs) -> Result<ExitCode, Failure> {
     if let Some(mut task) = args.task {
         // An archive's runs are repeated in another folder than their parent's.
         task.spec.working_directory = std::env::current_dir().ok();
-        if let Some(version) = &task.repeated_release {
-            splay_common::shipped::released::use_libraries(version);
-            if release::has_paths_in_errors(version) {
-                splay_runtime::vm::error_names::keep_paths();
-            }
-        }
         return if task.is_prefix { prefix::serve(&task) } else { run::run(&task, None) };
     }
     args.world.engine.network.check_units()?;
-    saved_failure::choose_seeding(&mut args)?;
     if let Some(list) = args.seeds.clone() {
         return seeds::run(&args, &list);
     }

@@ -11,10 +11,10 @@ use splay_model::topology::Sites;
 use splay_reporters::warnings::warn;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;
+use splay_simulator::NetworkConfig;
 use splay_simulator::model::{DelaySource, ModelConfig};
 use splay_simulator::simulation::choices::Move;
 use splay_simulator::simulation::{Modes, SimulationConfig};
-use splay_simulator::NetworkConfig;
 
 use super::folders::InstanceFolders;
 use super::spec::{LuaStates, SimSpec};

@@ -3,6 +3,9 @@
 //! The header describes the run, but is written before anyone knows which files the program will load. So a finished recording
 //! ends with a [`Trailer`], whose spec includes those files. It is a skippable frame of Zstandard, which readers of the entries
 //! ignore. The frame contains gzipped JSON, the length of that (four bytes, little-endian) and [`TRAILER_MARK`].
+//!
+//! Every release's recordings have to be listed and extracted, but options come and go. So [`Header`] and [`SavedProgram`] contain
+//! none of the option types, and only a replay parses the spec.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};
@@ -11,17 +14,15 @@ use std::path::{Path, PathBuf};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use splay_common::failure::{Failure, print_status};
 use splay_files::saved::RecordedFile;
-use splay_model::seed::Seed;
 use splay_runtime::program::Program;
 use splay_simulator::Simulation;
 use splay_simulator::recording::{Reader, Recorder};
 
-use super::release;
 use super::spec::SimSpec;
-use crate::spec::RELEASE;
 use crate::spec::recorded_files::RecordedFiles;
 
 const SKIPPABLE_FRAME: u32 = 0x184d_2a50;
@@ -38,34 +39,11 @@ pub struct Header {
     pub app: PathBuf,
     pub name: String,
     pub instances: u32,
-    #[serde(flatten)]
-    pub seed: Seed,
+    pub seed: u64,
     pub command_line: Vec<String>,
     pub working_directory: Option<PathBuf>,
-    /// Whether it has notes; `None`: a release up to 0.3.0 has made it, with all that it knew.
+    /// Whether it has notes; `None`: the header doesn't say, and it has all that there are.
     pub notes: Option<bool>,
-}
-
-impl Header {
-    /// Adds the reason to the description of a difference, if another release made the recording.
-    pub fn explain(&self, difference: &str) -> String {
-        let version = &self.version;
-        if version == RELEASE {
-            return difference.to_owned();
-        }
-        let reason = if self.notes.is_none() {
-            release::explain(version, "this recording")
-        } else {
-            format!(
-                "release {version} made this recording, and {} since; use release {version} to repeat the run exactly",
-                release::changes_since(version)
-            )
-        };
-        format!(
-            "{reason}. You can still read its messages and output with `splay replay --list`, and any files that it contains \
-             with `splay replay --extract`.\n{difference}"
-        )
-    }
 }
 
 #[derive(Serialize)]
@@ -91,17 +69,25 @@ pub fn build() -> String {
 
 /// A hash of the compiled main file of the application.
 pub fn fingerprint(program: &Program) -> String {
-    format!("{:032x}", splay_simulator::recording::hash(&program.stock_bytecode()))
+    format!("{:032x}", splay_simulator::recording::hash(&program.bytecode))
 }
 
+/// `S` is as much of the [`SimSpec`] as the reader needs.
 #[derive(Serialize, Deserialize)]
-pub struct Trailer {
-    pub spec: SimSpec,
+pub struct Trailer<S> {
+    pub spec: S,
     /// The absolute path at which the recording was written. It shows whether the recording has been moved since.
     pub written_to: PathBuf,
-    /// The run's first violation, for readers who can't repeat the run. Releases up to 0.6.0 didn't save it.
+    /// The run's first violation, for readers who can't repeat the run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<RecordedViolation>,
+}
+
+/// The files in a trailer's spec.
+#[derive(Deserialize)]
+pub struct SavedProgram {
+    pub app: PathBuf,
+    pub files: RecordedFiles,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -174,7 +160,7 @@ pub fn short_list<'a>(paths: impl IntoIterator<Item = &'a Path>) -> Option<Strin
     }
 }
 
-impl Trailer {
+impl Trailer<SimSpec> {
     fn write(&self, mut file: &File) -> io::Result<()> {
         let length_of =
             |bytes: &[u8]| u32::try_from(bytes.len()).map(u32::to_le_bytes).map_err(io::Error::other);
@@ -186,9 +172,11 @@ impl Trailer {
         file.write_all(&[SKIPPABLE_FRAME.to_le_bytes(), length_of(&frame)?].concat())?;
         file.write_all(&frame)
     }
+}
 
-    /// `None`: a release up to 0.5.0 made the recording, or its run was killed.
-    pub fn read(path: &Path) -> Result<Option<Trailer>, Failure> {
+impl<S: DeserializeOwned> Trailer<S> {
+    /// `None`: its run was killed, or its release wrote no trailers.
+    pub fn read(path: &Path) -> Result<Option<Self>, Failure> {
         let read = || {
             let (mut file, mut end) = (File::open(path)?, [0; 4 + TRAILER_MARK.len()]);
             file.seek(SeekFrom::End(-(end.len() as i64)))?;

@@ -49,7 +49,7 @@ pub(super) const STEPS_PER_CLOCK_READING: u32 = 64;
 /// Makes a run from its start, or from its common prefix with others.
 pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failure> {
     let spec = &task.spec;
-    let saved_failure = SavedFailure::open(spec, &task.results.runs)?;
+    let saved_failure = SavedFailure::open(spec)?;
     let program = Arc::new(spec.load_program()?);
     if spec.common.churn.is_none() {
         memory::check_least(spec.instances)?;

@@ -27,8 +27,6 @@ pub struct SimTask {
     pub is_repetition: bool,
     /// Simulate the [common prefix](super::prefix) of several runs, and fork them on request.
     pub is_prefix: bool,
-    /// The release that made the archived run which this one repeats.
-    pub repeated_release: Option<String>,
 }
 
 /// Where the trace viewer is written.
@@ -76,7 +74,6 @@ impl SimTask {
             page: None,
             is_repetition: false,
             is_prefix: false,
-            repeated_release: None,
         }
     }
 

@@ -12,7 +12,7 @@ use splay_model::groups::{Group, Groups};
 
 use super::{Engine, RunSpec};
 
-/// The version of the JSON form. Releases up to 0.5.0 wrote none, and their runs are read from their command lines.
+/// The version of the JSON form.
 const FORMAT: u32 = 1;
 
 #[derive(Serialize)]
@@ -54,10 +54,7 @@ impl<'de, E: Engine + DeserializeOwned> Deserialize<'de> for RunSpec<E> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RunSpec<E>, D::Error> {
         let json = Value::deserialize(deserializer)?;
         if json["format"] != FORMAT {
-            return Err(Error::custom(format!(
-                "release {} wrote it in a newer format; upgrade SPLAY",
-                json["version"]
-            )));
+            return Err(Error::custom("the options are in another format"));
         }
         // This is the derived function, which leaves out `-n` and the members of the groups.
         let mut spec = RunSpec::<E>::deserialize(&json).map_err(Error::custom)?;

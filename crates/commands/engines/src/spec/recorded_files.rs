@@ -6,14 +6,10 @@ use std::path::{Component, Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use splay_common::failure::Failure;
-use splay_common::shipped::released;
 use splay_files::bundled::BUNDLED;
-use splay_files::code::{self, RenamedModules};
-use splay_files::paths::plain;
 use splay_files::saved::{self, Bytes, RecordedFile, UsedFiles};
 use splay_files::snapshot::Content;
 use splay_reporters::warnings::warn;
-use splay_runtime::registry::earlier_libraries;
 use splay_viewer::Words;
 
 use super::{Engine, RunSpec};
@@ -26,14 +22,9 @@ pub struct RecordedFiles {
     /// The user's files, by the paths under which the run opened them.
     pub own: BTreeMap<PathBuf, RecordedFile>,
     /// The bundled Lua files that it loaded, by their paths in apps/.
-    bundled: BTreeMap<String, Bytes>,
+    pub bundled: BTreeMap<String, Bytes>,
     /// The values of those [`SEARCH_VARIABLES`] that were set.
     variables: BTreeMap<String, String>,
-    /// The earlier release whose libraries the run used, because it repeated a failure from that release.
-    pub libraries: Option<String>,
-    /// The helpers that [old copies](splay_common::copies) got.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub renamed_modules: RenamedModules,
 }
 
 impl RecordedFiles {
@@ -46,33 +37,21 @@ impl RecordedFiles {
         for path in used.changed {
             warn(&format!("{} changed during the run, so the recording doesn't contain it", path.display()));
         }
-        let mut files = RecordedFiles {
-            own: used.own,
-            bundled: used.bundled,
-            variables: BTreeMap::new(),
-            libraries: earlier_libraries().map(|(version, _)| version.to_string()),
-            renamed_modules: code::renamed_modules(),
-        };
+        let mut files = RecordedFiles { own: used.own, bundled: used.bundled, variables: BTreeMap::new() };
         for name in SEARCH_VARIABLES {
             files.variables.extend(std::env::var(name).map(|value| (name.to_owned(), value)));
         }
         // JSON has no form for other paths.
         files.own.retain(|path, _| path.to_str().is_some());
-        files.renamed_modules.retain(|path, _| path.to_str().is_some());
         Ok(files)
     }
 
-    pub fn bundled(&self) -> released::Files {
-        self.bundled.iter().map(|(path, source)| (path.clone(), source.0.clone())).collect()
-    }
-
-    /// The folder in which the run saw the bundled files, if `app` is one of them. Up to release 0.6.0, it was in the user's cache.
-    pub fn bundled_folder_of<'a>(&self, app: &'a Path) -> Option<&'a Path> {
-        if self.own.contains_key(plain(app)) {
-            return None;
+    /// Makes this process find the bundled files that the run loaded, instead of its own.
+    pub fn restore_bundled(&self) -> Result<(), Failure> {
+        for (path, source) in &self.bundled {
+            saved::restore(&Path::new(BUNDLED).join(path), Content::Bytes(&source.0))?;
         }
-        let matching = self.bundled.keys().filter(|path| app.ends_with(path));
-        app.ancestors().nth(matching.map(|path| Path::new(path).components().count()).max()?)
+        Ok(())
     }
 
     /// Makes `require` search where it did in the recorded run.
@@ -114,12 +93,4 @@ impl RecordedFiles {
         }
         contents
     }
-}
-
-/// Makes this process find another release's bundled files in `folder`.
-pub fn restore_bundled(files: &released::Files, folder: &Path) -> Result<(), Failure> {
-    for (path, source) in files {
-        saved::restore(&folder.join(path), Content::Bytes(source))?;
-    }
-    Ok(())
 }

@@ -15,7 +15,7 @@ use crate::codec::benc;
 use crate::host::{CheckKind, CheckReport, CheckStage, CoverageReport, Deadline, Difference, VERDICT};
 use crate::native;
 use crate::vm::reporting::checks::Exposure;
-use crate::vm::{Ctx, Instance, NativeError, NativeModule, OldBehaviour, Return, Stack};
+use crate::vm::{Ctx, Instance, NativeError, NativeModule, Return, Stack};
 
 pub use global::ExposedState;
 pub use states::MODULE as STATES_MODULE;
@@ -82,7 +82,7 @@ impl Instance {
         let cx = self.context();
         let _running = cx.enter();
         let reference = cx.existing_extension::<Installed>()?.expose.get();
-        // The libraries of earlier releases return the bytes themselves.
+        // The library returns an empty string for nil, and true once it has encoded a state.
         let take = |stack: Stack| match stack.bytes(-1) {
             Some(bytes) => Some(bytes.to_vec()),
             None if stack.truth(-1) => states::take_encoded(cx),
@@ -286,8 +286,7 @@ native! {
         let time = deadline(cx, seconds(stack, 1)?);
         cx.call_at(time, |_| ());
         stack.push_number(time.as_secs_f64());
-        let is_always_on_time = cx.keeps(OldBehaviour::PunctualCheckTimers);
-        stack.push_number(if is_always_on_time { f64::INFINITY } else { (time + TIMER_SLACK).as_secs_f64() });
+        stack.push_number((time + TIMER_SLACK).as_secs_f64());
         Ok(Return::Values(2))
     }
 

@@ -12,8 +12,7 @@ use super::rpc::urpc;
 use super::{function_table, messages};
 use crate::host::InstanceMode;
 use crate::vm::{
-    Ctx, LuaType, NativeError, NativeFunction, NativeModule, OldBehaviour, Return, Stack, push_package,
-    upvalue,
+    Ctx, LuaType, NativeError, NativeFunction, NativeModule, Return, Stack, push_package, upvalue,
 };
 use crate::{native, registry};
 
@@ -77,9 +76,7 @@ native! {
     fn senders(cx, stack) {
         stack.set_top(1);
         stack.new_table(0, 4);
-        let is_single = cx.keeps(OldBehaviour::SingleDatagramLayers);
-        let functions: [NativeFunction; 2] =
-            if is_single { [send_datagram, multicast_datagram] } else { [send, multicast] };
+        let functions: [NativeFunction; 2] = [send, multicast];
         for function in functions {
             stack.push_value(1);
             stack.push_value(2);
@@ -96,17 +93,6 @@ native! {
     fn multicast(cx, stack) {
         add_prefix(stack)?;
         messages::of_layers::send(cx, stack, &messages::check_nodes(stack, 1)?)
-    }
-
-    /// Releases up to 0.5.0 had no transfers, and their recordings have to repeat exactly.
-    fn send_datagram(cx, stack) {
-        add_prefix(stack)?;
-        messages::send_to_one(cx, stack)
-    }
-
-    fn multicast_datagram(cx, stack) {
-        add_prefix(stack)?;
-        messages::send_to_all(cx, stack)
     }
 
     /// `is_name(text) -> boolean`: whether a layer can have this name.

@@ -8,7 +8,7 @@ use super::function_table;
 use crate::codec::message::encode_canonical;
 use crate::native;
 use crate::natives::job::position_of;
-use crate::vm::{Ctx, NativeModule, OldBehaviour, Return, Stack};
+use crate::vm::{Ctx, NativeModule, Return, Stack};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.signatures_core",
@@ -88,13 +88,9 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `charge(seconds) -> boolean`, in a simulation. False: the caller has to wait for the work.
+    /// `charge(seconds)`: the modelled work of a signature.
     fn charge(cx, stack) {
-        let is_atomic = !cx.keeps(OldBehaviour::InterruptibleSignatures);
-        if is_atomic {
-            cx.charge_thread(Cost::Signature, super::cpu::work_at(stack, 1)?);
-        }
-        stack.push_bool(is_atomic);
-        Ok(Return::Values(1))
+        cx.charge_thread(Cost::Signature, super::cpu::work_at(stack, 1)?);
+        Ok(Return::Values(0))
     }
 }

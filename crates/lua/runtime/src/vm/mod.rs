@@ -6,7 +6,6 @@ mod ctx;
 pub mod inspection;
 mod instance;
 pub mod loading;
-mod old_behaviour;
 mod partial_job;
 mod parts;
 pub mod raw;
@@ -34,7 +33,6 @@ pub(crate) use loading::libraries::{
 pub use loading::own_modules::can_be_replaced;
 pub(crate) use loading::own_modules::is_replaced;
 pub(crate) use loading::package::{known_module, push_package, search_shipped};
-pub(crate) use old_behaviour::OldBehaviour;
 pub(crate) use partial_job::{PARTIAL_JOB, declare_partial_metatable};
 pub use raw::native::{NativeError, NativeResult, Return, enter, finalise, request_mark};
 pub use raw::stack::{GLOBALS, LuaBytes, LuaType, NativeFunction, REGISTRY, Stack, State, upvalue};

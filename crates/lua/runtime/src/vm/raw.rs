@@ -30,7 +30,7 @@
 //!    | `lj_prng.c` | `natives/lists/random.rs` |
 //!
 //! 3. Run `scripts/check assertions full`. These steps switch on LuaJIT's assertions, compare direct reads with the C
-//!    interface, run memcheck, and replay the recordings of releases.
+//!    interface, run memcheck, and compare the hashes of simulations.
 
 pub(super) mod addresses;
 pub(super) mod arena;

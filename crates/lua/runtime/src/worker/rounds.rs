@@ -23,8 +23,6 @@ pub(super) struct Rounds {
     begun: u32,
     /// Runs until the end of the present round.
     runs_left: usize,
-    /// See [`Worker::keep_instants_whole`].
-    stops_clock: bool,
     /// The last instant has ended although instances were still ready.
     was_cut_short: bool,
 }
@@ -41,12 +39,6 @@ impl Rounds {
 }
 
 impl Worker {
-    /// Stops the virtual clock until all ready instances have run. Otherwise it advances by a microsecond after each batch, as
-    /// recordings up to release 0.3.0 expect.
-    pub fn keep_instants_whole(&mut self) {
-        self.rounds.stops_clock = true;
-    }
-
     /// Runs the global checks if an instant is over. Returns their next deadline.
     #[inline]
     pub(super) fn check_instant(&mut self) -> Option<Duration> {
@@ -75,32 +67,31 @@ impl Worker {
         }
     }
 
+    /// Runs some ready instances. The virtual clock stands still until all of them have run.
+    ///
     /// Returns the virtual time that passes if instances are still ready; `None`: the next batch follows at the same instant.
     #[inline]
     pub(super) fn run_batch(&mut self) -> Option<Duration> {
-        let (mut first, mut repeated) = (None, 0);
         for _ in 0..BATCH_RUNS {
             if self.halt.is_requested() {
                 return None;
             }
-            if self.rounds.stops_clock && self.rounds.are_used_up() {
+            if self.is_virtual && self.rounds.are_used_up() {
                 break;
             }
             let Some(slot) = self.runnable.pop_front() else { break };
             self.rounds.begun += u32::from(self.rounds.runs_left == 0);
             self.rounds.runs_left = self.rounds.runs_left.checked_sub(1).unwrap_or(self.runnable.len());
-            repeated += u32::from(first == Some(slot));
-            first.get_or_insert(slot);
             self.run_instance(slot);
         }
-        let Rounds { begun, stops_clock, .. } = self.rounds;
+        let begun = self.rounds.begun;
         if self.runnable.is_empty() || self.rounds.are_used_up() || begun > MAX_ROUNDS {
-            let was_cut_short = stops_clock && !self.runnable.is_empty();
-            self.rounds = Rounds { stops_clock, was_cut_short, ..Rounds::default() };
-        } else if stops_clock {
+            let was_cut_short = self.is_virtual && !self.runnable.is_empty();
+            self.rounds = Rounds { was_cut_short, ..Rounds::default() };
+        } else if self.is_virtual {
             return None;
         }
         self.answer_observers();
-        Some(YIELD_TIME * if stops_clock { begun.saturating_sub(1) } else { repeated })
+        Some(YIELD_TIME * begun.saturating_sub(1))
     }
 }

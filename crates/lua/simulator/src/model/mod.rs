@@ -110,11 +110,6 @@ impl Generators {
     }
 }
 
-/// Distribution of a fault's delay. A constant takes nothing from the generator.
-fn more(least: Duration, most: Duration) -> Latency {
-    if least == most { Latency::Constant(least) } else { Latency::Uniform(least, most) }
-}
-
 impl NetworkModel {
     pub(crate) fn new(seed: Seed, config: ModelConfig) -> NetworkModel {
         let paths = match &config.base {

@@ -54,7 +54,9 @@ impl Network {
                 self.crash(&nodes);
             }
             Fault::Reset(between) => {
-                self.reset_connections(|here, there| covers(&between, here, there) || covers(&between, there, here));
+                self.reset_connections(|here, there| {
+                    covers(&between, here, there) || covers(&between, there, here)
+                });
             }
             Fault::Bandwidth(between, _) => self.update_pair_rates(&between),
             _ => {}

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use splay_drivers::driver::{Family, Mark, SocketId, Transport, WatchMode};
 use splay_model::drops::DropCause;
-use splay_model::seed::Seeding;
 
 use super::calls::{destination, unspecified};
 use super::datagrams::Datagram;
@@ -215,9 +214,8 @@ impl Network {
         let is_paused = |model: &NetworkModel| {
             model.has_pauses() && model.is_paused(self.hosts.owner_on(self.hosts.host_of(socket.owner)))
         };
-        let keeps_up = self.seed.seeding > Seeding::V1
-            && socket.watch == Some(WatchMode::Readable)
-            && !self.model.as_deref().is_some_and(is_paused);
+        let keeps_up =
+            socket.watch == Some(WatchMode::Readable) && !self.model.as_deref().is_some_and(is_paused);
         let limit = socket.options.receive_buffer as usize;
         let SocketState::Datagrams(datagrams) = &mut socket.state else { return };
         let limit =

@@ -9,7 +9,7 @@
 //! sending. A frame of the kind [`DROPPED`] tells the sender's scoreboard that the receiver's downlink has dropped a part.
 //!
 //! If its second number isn't zero, that frame instead announces the [train](super::wire) of the segments that follow, so that
-//! their acknowledgements share one delay. Releases up to 0.7.0 take it for the loss of part 0, which they ignore.
+//! their acknowledgements share one delay.
 
 use super::connection::Connection;
 use super::segment::{Acknowledgement, Kind, Part, Segment};

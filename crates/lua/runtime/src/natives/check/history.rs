@@ -31,16 +31,12 @@ fn model(stack: Stack, index: i32) -> Result<Model, NativeError> {
     Model::named(&name).ok_or_else(|| wrong().into())
 }
 
-/// The model, the level that follows it, and the index of the next argument. The libraries that replay recordings of earlier
-/// releases pass neither a level nor a session.
-fn model_and_level(stack: Stack, index: i32) -> Result<(Model, Level, i32), NativeError> {
+/// The model, and the level that follows it.
+fn model_and_level(stack: Stack, index: i32) -> Result<(Model, Level), NativeError> {
     let model = model(stack, index)?;
-    if stack.top() == index || stack.top() > index + 1 && stack.kind(index + 1) == LuaType::Number {
-        return Ok((model, Level::default(), index + 1));
-    }
     let level = Level::named(&text(stack, index + 1)?).map_err(|error| error.to_string())?;
     level.accepts(model).map_err(|error| error.to_string())?;
-    Ok((model, level, index + 2))
+    Ok((model, level))
 }
 
 native! {
@@ -52,10 +48,9 @@ native! {
 
     /// `invoke(history, model, level, number, session, name, ...)`: an operation begins. A session of nil stands for the thread.
     pub(super) fn invoke(cx, stack) {
-        let (model, level, next) = model_and_level(stack, 2)?;
-        let (history, number) = (text(stack, 1)?, stack.check_number(next)? as u64);
-        let has_session = next == 4;
-        let session = Some(match if has_session { stack.kind(5) } else { LuaType::Nil } {
+        let (model, level) = model_and_level(stack, 2)?;
+        let (history, number) = (text(stack, 1)?, stack.check_number(4)? as u64);
+        let session = Some(match stack.kind(5) {
             LuaType::Nil => Session::Thread(cx.waiter().map_or(0, |thread| thread.to_bits())),
             _ => {
                 // Escaping keeps different binary names apart.
@@ -64,8 +59,7 @@ native! {
                 Session::Named(text.unwrap_or_else(|_| name.escape_ascii().to_string()))
             }
         });
-        let first = next + 1 + i32::from(has_session);
-        let (name, arguments) = (text(stack, first)?, values(stack, first + 1)?);
+        let (name, arguments) = (text(stack, 6)?, values(stack, 7)?);
         model.accepts(&name, &arguments).map_err(|error| error.to_string())?;
         let phase = Phase::Invoke { name, arguments };
         cx.totals.checks.clients.borrow_mut().insert(cx.number());
@@ -76,12 +70,12 @@ native! {
 
     /// `ended(history, model, level, number, name, "ok", ...)`, or `"fail"`, or `"info"`: the operation has ended.
     pub(super) fn ended(cx, stack) {
-        let (model, level, next) = model_and_level(stack, 2)?;
-        let (history, number) = (text(stack, 1)?, stack.check_number(next)? as u64);
-        let phase = match &*stack.check_bytes(next + 2)? {
+        let (model, level) = model_and_level(stack, 2)?;
+        let (history, number) = (text(stack, 1)?, stack.check_number(4)? as u64);
+        let phase = match &*stack.check_bytes(6)? {
             b"ok" => {
-                let results = values(stack, next + 3)?;
-                model.accepts_result(&text(stack, next + 1)?, &results).map_err(|error| error.to_string())?;
+                let results = values(stack, 7)?;
+                model.accepts_result(&text(stack, 5)?, &results).map_err(|error| error.to_string())?;
                 Phase::Ok(results)
             }
             b"fail" => Phase::Fail,

@@ -19,8 +19,7 @@ use crate::vm::{LuaBytes, LuaType, NativeError, Return, Stack, long_strings};
 /// Largest message on a reliable link.
 pub(super) const MAX_FRAME_BYTES: usize = 16 << 20;
 
-/// Follows the first message of a connection whose opener also reads from it: MessagePack's `true`. Releases up to 0.4.0
-/// neither send nor notice it.
+/// Follows the first message of a connection whose opener also reads from it: MessagePack's `true`.
 const READS_TOO: u8 = 0xc3;
 
 fn push_frame(stack: Stack, message: &[u8], gaps: Option<Gaps>) {

@@ -22,9 +22,7 @@ use crate::host::OutputStream;
 use crate::native;
 use crate::vm::raw::node_value::{self, Origin};
 use crate::vm::reporting::kinds::Kind;
-use crate::vm::{
-    Ctx, LuaType, NativeError, NativeModule, OldBehaviour, Return, Stack, thread_named, upvalue,
-};
+use crate::vm::{Ctx, LuaType, NativeError, NativeModule, Return, Stack, thread_named, upvalue};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.messages_core",
@@ -50,7 +48,6 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"write", frames::write),
                 (c"is_acknowledged", frames::is_acknowledged),
                 (c"deliver", frames::deliver),
-                (c"has_duplex_links", has_duplex_links),
                 (c"values", values),
                 (c"warn", warn),
                 (c"linger", linger),
@@ -228,29 +225,26 @@ fn seconds_at(stack: Stack, index: i32, least: f64) -> Result<Duration, NativeEr
     Err(NativeError::Argument(index, format!("at least {least} seconds expected, got {seconds}")))
 }
 
-/// `send(node, kind, ...)`
-#[inline]
-pub(super) fn send_to_one(cx: &Ctx, stack: Stack) -> Result<Return, NativeError> {
-    let (to, socket) = (check_address(stack, 1)?, open_socket(cx, stack)?);
-    with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, None, |kind, bytes, _| {
-        send_datagram(cx, socket, to, kind, bytes)
-    })?;
-    Ok(Return::Values(0))
-}
-
-/// `broadcast(nodes, kind, ...)`
-pub(super) fn send_to_all(cx: &Ctx, stack: Stack) -> Result<Return, NativeError> {
-    let (all, socket) = (check_nodes(stack, 1)?, open_socket(cx, stack)?);
-    with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, None, |kind, bytes, _| {
-        all.into_iter().for_each(|to| send_datagram(cx, socket, to, kind, bytes));
-    })?;
-    Ok(Return::Values(0))
-}
-
 native! {
-    fn send(cx, stack) { send_to_one(cx, stack) }
+    /// `send(node, kind, ...)`
+    fn send(cx, stack) {
+        let (to, socket) = (check_address(stack, 1)?, open_socket(cx, stack)?);
+        with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, None, |kind, bytes, _| {
+            send_datagram(cx, socket, to, kind, bytes)
+        })?;
+        Ok(Return::Values(0))
+    }
 
-    fn broadcast(cx, stack) { send_to_all(cx, stack) }
+    /// `broadcast(nodes, kind, ...)`
+    fn broadcast(cx, stack) {
+        let (all, socket) = (check_nodes(stack, 1)?, open_socket(cx, stack)?);
+        with_message(cx, (stack, 2), MAX_DATAGRAM_BYTES, None, |kind, bytes, _| {
+            for to in all {
+                send_datagram(cx, socket, to, kind, bytes);
+            }
+        })?;
+        Ok(Return::Values(0))
+    }
 
     /// `handlers() -> on`
     fn handlers(cx, stack) {
@@ -401,11 +395,5 @@ if !stack.wants_results() {
     fn close(cx, _stack) {
         cx.mailbox.close(cx);
         Ok(Return::Values(0))
-    }
-
-    /// `has_duplex_links() -> boolean`: false if the run repeats a release in which every link had its own connection.
-    fn has_duplex_links(cx, stack) {
-        stack.push_bool(!cx.keeps(OldBehaviour::OneWayLinks));
-        Ok(Return::Values(1))
     }
 }

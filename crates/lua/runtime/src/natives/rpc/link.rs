@@ -10,7 +10,7 @@ use super::call::{literal, port_at};
 use crate::codec::llenc::{self, Parsed};
 use crate::natives::socket::guard::{self, Restricted};
 use crate::vm::reporting::kinds::Kind;
-use crate::vm::{Ctx, NativeResult, OldBehaviour, Return, Stack, add};
+use crate::vm::{Ctx, NativeResult, Return, Stack, add};
 
 /// LuaSocket's text for an error.
 pub fn text(error: &io::Error) -> String {
@@ -324,7 +324,7 @@ impl Outbound {
     pub fn flush_if_urgent(&mut self, cx: &Ctx, socket: SocketId) {
         let now = cx.now();
         let is_urgent = cx.totals.spends.get() || now > self.flushed_at.max(cx.pass_start()) + MAX_BATCH_TIME;
-        if is_urgent && !cx.keeps(OldBehaviour::LateCalls) {
+        if is_urgent {
             self.flushed_at = now;
             let _ = self.flush(cx, socket);
         }

@@ -13,8 +13,7 @@ use super::object::{Sock, fail, text};
 use super::send::LONG_BYTES;
 use super::stream::{return_later, unwatch, wait_for};
 use crate::vm::{
-    Ctx, DeadlineResult, Interest, LuaBytes, NativeError, NativeResult, OldBehaviour, Request, Return, Stack,
-    long_strings,
+    Ctx, DeadlineResult, Interest, LuaBytes, NativeError, NativeResult, Request, Return, Stack, long_strings,
 };
 
 /// Bytes read from the system at once. One buffer per worker serves all sockets.
@@ -273,9 +272,7 @@ pub(super) fn begin(cx: &Ctx, stack: Stack, sock: Rc<Sock>) -> NativeResult {
     }
     let is_long = matches!(pattern, ReceivePattern::Count(LONG_BYTES..));
     let shared = (is_long && cx.driver().is_virtual() && sock.layer().is_none()).then(ByteQueue::default);
-    let is_announced = shared.is_some()
-        && matches!(pattern, ReceivePattern::Count(SCRATCH_BYTES..))
-        && !cx.keeps(OldBehaviour::UnannouncedReceives);
+    let is_announced = shared.is_some() && matches!(pattern, ReceivePattern::Count(SCRATCH_BYTES..));
     let mut receive =
         StreamReceive { sock, pattern, data: prefix.to_vec(), prefix: prefix.len(), shared, is_announced };
     match receive.step(cx) {

@@ -48,14 +48,6 @@ impl Program {
         let text = if precompiled { Vec::new() } else { prepared.into_owned() };
         Ok(Program { name: name.to_owned(), directory, bytecode, text, precompiled, requires })
     }
-
-    /// The bytecode by which the recordings of all releases recognize this program.
-    pub fn stock_bytecode(&self) -> Vec<u8> {
-        if self.precompiled {
-            return self.bytecode.clone();
-        }
-        compile_as(ChunkKind::Module, &format!("@{}", self.name), &self.text).expect("it has compiled before")
-    }
 }
 
 /// Whether a source has a byte order mark of UTF-16, or every second byte is 0.

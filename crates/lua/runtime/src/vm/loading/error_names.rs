@@ -17,12 +17,9 @@ use crate::program::Program;
 /// `LUA_IDSIZE`: the room for a name, including its final zero.
 const NAME_BYTES: usize = 60;
 
-static NAMES: Mutex<Names> =
-    Mutex::new(Names { keeps_paths: false, folders: None, by_path: BTreeMap::new() });
+static NAMES: Mutex<Names> = Mutex::new(Names { folders: None, by_path: BTreeMap::new() });
 
 struct Names {
-    /// See [`keep_paths`].
-    keeps_paths: bool,
     /// `None`: errors name files by their paths, as they do in plain Lua.
     folders: Option<Folders>,
     /// The files that were loaded. Libraries aren't among them, even if their names look like paths in the program's folder.
@@ -57,18 +54,10 @@ impl Folders {
 
 /// Starts to name files relative to this program's folder. A replay passes the working folder of the recorded run.
 pub fn use_folder_of(program: &Program, working_folder: &Path) {
-    if names().keeps_paths {
-        return;
-    }
     let folder = folder_of(Path::new(&program.name)).to_owned();
     names().folders = Some(Folders { program: folder, working: working_folder.to_owned() });
     splay_luajit::rename_files_in_errors(rename);
     note_file(&program.name);
-}
-
-/// Disables [`use_folder_of`], for a process that repeats the run of a release whose errors contained paths.
-pub fn keep_paths() {
-    names().keeps_paths = true;
 }
 
 /// The name of a file in an error text.

@@ -15,7 +15,7 @@ use super::own_modules::{BUILTIN_PREFIX, ask_for_builtin, is_replaced};
 use crate::BUILTINS;
 use crate::host::InstanceMode;
 use crate::native;
-use crate::registry::{earlier_libraries, native_modules, part, sources};
+use crate::registry::{native_modules, part, sources};
 use crate::vm::ctx::Ctx;
 use crate::vm::raw::native::{NativeError, Return};
 use crate::vm::raw::stack::{LuaType, Stack, State};
@@ -149,8 +149,6 @@ pub(crate) fn push_library(stack: Stack, name: &[u8]) -> Result<bool, String> {
     let bytecode = match compiled[index].get() {
         Some(bytecode) => bytecode,
         None => {
-            let source =
-                earlier_libraries().and_then(|(_, texts)| texts.get(name)).map_or(source, Vec::as_slice);
             let bytecode = crate::vm::instance::compile_in_new_state(
                 &chunk.to_string(),
                 &[LIBRARY_PREFIX, source].concat(),

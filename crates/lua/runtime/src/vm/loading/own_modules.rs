@@ -11,7 +11,6 @@ use splay_files::code;
 
 use crate::registry::sources;
 use crate::requires::module_files;
-use crate::vm::OldBehaviour;
 use crate::vm::ctx::Ctx;
 use crate::vm::raw::stack::Stack;
 
@@ -33,9 +32,7 @@ pub fn can_be_replaced(name: &str) -> bool {
 /// Whether this is the name of a library, and the program's folder has a module with the same name.
 pub(crate) fn is_replaced(cx: &Ctx, name: &[u8]) -> bool {
     let program = &cx.setup.program;
-    let name = str::from_utf8(name)
-        .ok()
-        .filter(|name| can_be_replaced(name) && !cx.keeps(OldBehaviour::FixedLibraries));
+    let name = str::from_utf8(name).ok().filter(|name| can_be_replaced(name));
     let library = name.and_then(|name| sources().iter().find(|(library, _)| *library == name));
     let (Some((name, _)), Some(folder)) = (library, &program.directory) else { return false };
     *cx.setup.modules.replaced.0.borrow_mut().entry(name).or_insert_with(|| {

@@ -1,7 +1,6 @@
 //! All libraries that programs can require: those of the runtime, and those that the host program adds when it
 //! starts, such as services. [`crate::vm`] loads them.
 
-use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
 use crate::BUILTINS;
@@ -179,21 +178,6 @@ pub fn annotations(name: &str) -> &'static str {
     let (_, text) =
         SPLAY_LUALIB_ANNOTATIONS.iter().find(|file| file.0 == name).expect("a file of lualib/meta");
     str::from_utf8(text).expect("annotations are UTF-8")
-}
-
-/// A release, and the text of its libraries by name.
-pub type EarlierLibraries = (&'static str, BTreeMap<String, Vec<u8>>);
-
-static EARLIER_LIBRARIES: OnceLock<EarlierLibraries> = OnceLock::new();
-
-/// Makes this process repeat a run with the libraries of an earlier release. Call it before any instance starts.
-pub fn use_earlier_libraries(libraries: EarlierLibraries) {
-    EARLIER_LIBRARIES.get_or_init(|| libraries);
-}
-
-/// See [`use_earlier_libraries`].
-pub fn earlier_libraries() -> Option<&'static EarlierLibraries> {
-    EARLIER_LIBRARIES.get()
 }
 
 /// The files of apps/, by their paths in that folder.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use splay_scheduler::threads::ThreadId;
 
 use crate::host::EndReason;
-use crate::vm::{Ctx, LuaType, OldBehaviour, Stack, ThreadEnd, ThreadOutcome};
+use crate::vm::{Ctx, LuaType, Stack, ThreadEnd, ThreadOutcome};
 
 /// Registry reference of the function of [`Ctx::set_end_hook`].
 #[derive(Default)]
@@ -24,9 +24,6 @@ impl Ctx {
     /// Pops a function that is called at an orderly end. If data are unsent, it returns a function that waits for them. That one
     /// gets the seconds that are left, or nil.
     pub(crate) fn set_end_hook(&self, stack: Stack) {
-        if self.keeps(OldBehaviour::LinksEndWithProgram) {
-            return stack.pop(1);
-        }
         self.extension::<EndHook>().0.set(stack.store());
     }
 

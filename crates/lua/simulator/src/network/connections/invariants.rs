@@ -81,9 +81,9 @@ impl Network {
 #[cfg(test)]
 mod tests {
     use super::super::Attachment;
+    use crate::network::Network;
     use crate::network::invariants::tests::{CLIENT, Corruption, SERVER, assert_each_fires, stream};
     use crate::network::socket::SocketState;
-    use crate::network::Network;
 
     /// The server's end of the accepted connection.
     fn server(network: &mut Network) -> &mut Attachment {

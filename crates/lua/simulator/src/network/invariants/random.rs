@@ -133,8 +133,7 @@ fn network_for(seed: u64) -> Network {
         1 => Some(limited),
         _ => None,
     };
-    let mut network =
-        Network::new(&NetworkConfig { model, ..NetworkConfig::default() }, Seed::new(seed));
+    let mut network = Network::new(&NetworkConfig { model, ..NetworkConfig::default() }, Seed::new(seed));
     if seed % 4 == 3 {
         network.hold_messages();
     }

@@ -1,38 +1,7 @@
-//! Programs that worked in an earlier release.
+//! Habits of programs that a simulation has to put up with, such as appending to tables and calling shell commands.
 
-use super::{says, shell, splay};
-use crate::support::{Outcome, Workspace};
-
-/// Those releases made these recordings of `splay sim NAME -n 8`, in a folder that no longer exists.
-#[test]
-fn recordings_of_earlier_releases_replay_with_their_own_protocols() {
-    for (version, names) in
-        [("0.4.0", ["chord", "plumtree", "pbft"]), ("0.5.0", ["scribe", "gossipsub", "raft"])]
-    {
-        let workspace = Workspace::new();
-        for name in names {
-            shell(&workspace, &format!(r#"cp "$RELEASED/{version}/{name}.rec" ."#));
-            let mut replay = workspace.splay(&["replay", &format!("{name}.rec")]);
-            // They were made with Lua's default paths, and don't record them.
-            replay.env_remove("LUA_PATH").env_remove("LUA_CPATH");
-            // Scribe joins its groups in the order of `pairs`.
-            let (status, text) =
-                if name == "scribe" { (9, "use release 0.5.0") } else { (0, "as recorded:") };
-            says(Outcome::of(replay), status, text);
-        }
-    }
-}
-
-#[test]
-fn a_failure_without_faults_from_another_release_does_not_pass_silently() {
-    let workspace = Workspace::with("print 'fine'");
-    shell(&workspace, "mkdir -p runs/app/old");
-    let after = serde_json::json!({ "seed": 7, "seeding": 2, "instances": 2, "rules": 0 });
-    let report = serde_json::json!({ "violation": { "after": after, "command_line": ["--for", "7.44s"] } });
-    workspace.write("runs/app/old/hunt.json", &report.to_string());
-    says(splay(&workspace, "sim app.lua -n 2 --seed 7 --for 7.44s"), 0, "release 0.4.0 found it");
-    assert!(!splay(&workspace, "sim app.lua -n 2 --seed 7").ended(0).err.contains("saved failure"));
-}
+use super::{says, splay};
+use crate::support::Workspace;
 
 #[test]
 fn a_table_grows_although_the_program_tests_for_it() {
@@ -104,16 +73,4 @@ fn only_a_group_that_never_has_a_state_is_left_out() {
     says(with("2"), 1, "nil at node 3");
     says(with("4"), 1, "nil at node 5");
     says(with("5 forget"), 1, "nil at node 4");
-}
-
-#[test]
-fn a_layer_can_have_its_own_field_members() {
-    let workspace = Workspace::with(
-        "require 'splay.base'
-         local self = require('splay.layer').new('mine', {}, { over = 'cyclon' })
-         self._members = { alice = 'kept' }
-         self:below()
-         print(self._members.alice)",
-    );
-    says(splay(&workspace, "sim app.lua -n 3 --for 1s"), 0, "kept");
 }
