@@ -151,8 +151,8 @@ def look_at_markup(page: Page) -> None:
 
 def look_at_violation(page: Page) -> None:
     Path("lock.lua").write_text(LOCK)
-    # With these numbers, the violating run also has calls that are no part of its explanation.
-    told = splay("hunt", "lock.lua", "-n", "3", "--kinds", "pause", "--for", "30s", "--seeding", "1", "--no-progress")
+    # With this seed, the violating run also has calls that are no part of its explanation.
+    told = splay("hunt", "lock.lua", "-n", "3", "--kinds", "pause", "--for", "30s", "--seed", "3", "--no-progress")
     found = re.search(r"watch it: (\S+)", told)
     assert found, told
     page.goto(Path(found[1]).absolute().as_uri())

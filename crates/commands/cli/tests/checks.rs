@@ -126,7 +126,6 @@ fn an_excused_deadline_hides_no_later_violation() {
         .lines()
         .find_map(|line| line.strip_prefix("splay: to see it again: splay sim "))
         .expect(&report);
-    assert!(!command.contains("--seeding"), "{report}");
     let words: Vec<&str> = ["sim"].into_iter().chain(command.split_whitespace()).collect();
     assert!(Outcome::of(workspace.splay(&words)).ended(1).err.contains("gave up"), "{report}");
 }

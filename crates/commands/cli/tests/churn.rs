@@ -63,7 +63,7 @@ fn expanded_script_is_a_trace_of_the_same_figures() {
     let workspace = Workspace::new();
     workspace.write("a.churn", "at 0s join 20\nfrom 0s to 5m const churn 50% gracefully\nat 6m stop\n");
     let expanded = Outcome::of(workspace.splay(&["churn", "expand", "a.churn", "--seed", "9"])).ended(0).out;
-    assert!(expanded.starts_with("# splay churn expand a.churn --seed 9 --seeding 2\n0 "), "{expanded}");
+    assert!(expanded.starts_with("# splay churn expand a.churn --seed 9\n0 "), "{expanded}");
     workspace.write("a.trace", &expanded);
     let stats = |words: &[&str]| {
         let mut all = vec!["churn", "stats", "--json"];

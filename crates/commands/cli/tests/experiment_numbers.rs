@@ -53,11 +53,9 @@ impl Study {
 
 #[test]
 fn a_run_without_a_sample_counts_as_zero() {
-    let keys = "seeds = '1-10'\ninstances = 1\nplot = [{ x = 'instances', y = 'failure.count' }, \
+    let keys = "seeds = '3-12'\ninstances = 1\nplot = [{ x = 'instances', y = 'failure.count' }, \
                 { x = 'instances', y = 'failure' }, { x = 'key', y = 'failure.count' }]";
-    let study =
-        Study::run("if math.random() < 0.5 then measure('failure', 50, 'k') end", keys, &["--seeding=1"])
-            .ended(0);
+    let study = Study::run("if math.random() < 0.5 then measure('failure', 50, 'k') end", keys, &[]).ended(0);
     assert_eq!(study.file("runs.csv").lines().filter(|row| row.contains(",50,")).count(), 3);
     assert_eq!([study.column(1, "failure.count"), study.column(1, "n")], ["0.3", "10"]);
     assert_eq!([study.column(2, "failure"), study.column(2, "n")], ["50", "3"]);

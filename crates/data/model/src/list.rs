@@ -435,14 +435,7 @@ mod tests {
     #[test]
     fn random_lists_are_golden() {
         assert_eq!(ports(&lists(10, ListType::Random, Some(4), 42).job(1)), [20007, 20005, 20009, 20004]);
-        let (nodes, seed) = (loopback_nodes(10, 20000).unwrap(), crate::seed::Seeding::V1.seed(42));
-        let first = NodeLists::new("test", nodes, ListType::Random, Some(4), seed).unwrap();
-        let of = |position| ports(&first.job(position));
-        assert_eq!(of(1), GOLDEN[0]);
-        assert_eq!(of(10), GOLDEN[1]);
     }
-
-    const GOLDEN: [[u16; 4]; 2] = [[20008, 20002, 20001, 20006], [20007, 20003, 20004, 20008]];
 
     #[test]
     fn random_lists_name_everyone_equally_often() {

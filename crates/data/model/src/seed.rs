@@ -6,7 +6,7 @@ mod derivation;
 use std::collections::BTreeMap;
 use std::f64::consts::TAU;
 
-pub use derivation::{Purpose, Seed, Seeding};
+pub use derivation::{Purpose, Seed};
 
 /// The SplitMix64 generator: one word of state, and every seed is good.
 #[derive(Debug, Clone)]

@@ -11,11 +11,11 @@ use clap::{Args, Subcommand};
 use splay_common::failure::{Failure, print_status};
 use splay_common::shell::shell_line;
 use splay_engines::input::churn::{ExpandedChurn, Origin, SettingsArgs, load, read, warn};
-use splay_engines::input::run_args::SeedingArgs;
 use splay_import::churn::availability::{AvailabilityMeasurement, TraceSelection, TraceSelectionError};
 use splay_model::churn::{ChurnSchedule, ChurnStatistics, ChurnTrace};
 use splay_model::quantity::{counted, duration, positive_duration};
 use splay_model::script::seconds_text;
+use splay_model::seed::Seed;
 
 use super::table_options::UptimeArgs;
 use super::{churn_plot, churn_table};
@@ -150,8 +150,6 @@ struct ConvertArgs {
     /// Seed for picking the nodes.
     #[arg(long, value_name = "S", default_value_t = 1)]
     seed: u64,
-    #[command(flatten)]
-    seeding: SeedingArgs,
     /// Start of the window, relative to the first observation.
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "0s")]
     from: Duration,
@@ -254,7 +252,6 @@ fn expand(args: &ExpandArgs) -> Result<(), Failure> {
     if let Origin::Script { seed, .. } = origin {
         let mut words = ["splay", "churn", "expand"].map(str::to_owned).to_vec();
         words.extend([args.file.display().to_string(), "--seed".to_owned(), seed.to_string()]);
-        words.extend(["--seeding".to_owned(), args.settings.seeding.version().to_string()]);
         words.extend(settings_options(&args.settings));
         // A newline in a file's name would end the comment.
         text = format!("# {}\n", shell_line(&words).replace(['\n', '\r'], " "));
@@ -311,7 +308,7 @@ fn convert(args: &ConvertArgs) -> Result<(), Failure> {
             .map_err(|error| Failure::Source { path: args.file.clone(), error })?;
     let selection = TraceSelection {
         nodes: args.nodes,
-        seed: args.seeding.version().seed(args.seed),
+        seed: Seed::new(args.seed),
         from: args.from,
         length: args.length,
         speed: args.speed,

@@ -12,9 +12,8 @@ use clap::Args;
 use splay_common::failure::{Failure, STATUS_INTERRUPTED};
 use splay_common::shell::shell_line;
 use splay_common::shipped::{argument_of, program_on_disk};
-use splay_engines::input::run_args::SeedingArgs;
 use splay_engines::report::source_errors::ProgramSources;
-use splay_model::seed::{Seed, Seeding};
+use splay_model::seed::Seed;
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode};
 use splay_runtime::program::Program;
 use splay_runtime::standalone::{ProgramOutput, run_program};
@@ -64,8 +63,6 @@ pub struct TestArgs {
     /// Seed math.random and the simulated network [default: random, printed with each failure].
     #[arg(long, value_name = "NUMBER")]
     seed: Option<u64>,
-    #[command(flatten)]
-    seeding: SeedingArgs,
     /// Use real sockets and real time.
     #[arg(long)]
     real: bool,
@@ -84,7 +81,7 @@ pub fn execute(args: TestArgs) -> Result<ExitCode, Failure> {
         return Err(Failure::NotFound(format!("no file named *{SUFFIX} in this folder or its subfolders")));
     }
     // 32 random bits are enough to differ, and short enough to retype.
-    let seed = args.seeding.version().seed(args.seed.unwrap_or_else(|| rand::random::<u32>().into()));
+    let seed = Seed::new(args.seed.unwrap_or_else(|| rand::random::<u32>().into()));
     let (mut passed, mut failed) = (0, 0);
     for file in &files {
         let outcome = run(file, &args, seed)?;
@@ -227,9 +224,6 @@ fn repeat_command(file: &Path, args: &TestArgs, seed: Seed) -> String {
         words.extend(["--filter".to_owned(), text.clone()]);
     }
     words.extend(["--seed".to_owned(), seed.to_string()]);
-    if seed.seeding != Seeding::default() {
-        words.extend(["--seeding".to_owned(), seed.seeding.to_string()]);
-    }
     if args.real {
         words.push("--real".to_owned());
     }

@@ -9,12 +9,12 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use splay_common::failure::Failure;
-use splay_engines::input::run_args::SeedingArgs;
 use splay_engines::input::topology::{
     check_generator_units, parse_topology_file, read_topology, read_topology_file,
 };
 use splay_import::latency::named_csv;
 use splay_model::quantity::{counted, rate_text, share_text, short_duration_text};
+use splay_model::seed::Seed;
 use splay_model::statistics::median;
 use splay_model::topology::{Generator, Graph, Matrix, Route, Routes, Topology};
 use splay_overlay_svg::topology as topology_picture;
@@ -132,20 +132,12 @@ struct Source {
     /// Seed for generating the topology.
     #[arg(long, value_name = "S", default_value_t = 1)]
     seed: u64,
-    #[command(flatten)]
-    seeding: SeedingArgs,
 }
 
 impl Source {
     fn load(&self) -> Result<Topology, Failure> {
         check_generator_units(&self.topology)?;
-        Ok(read_topology(
-            &self.topology,
-            self.instances,
-            &Default::default(),
-            self.seeding.version().seed(self.seed),
-        )?
-        .topology)
+        Ok(read_topology(&self.topology, self.instances, &Default::default(), Seed::new(self.seed))?.topology)
     }
 
     /// Loads a topology to describe it. The description ends with the returned text, which says how the file was understood.

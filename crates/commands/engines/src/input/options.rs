@@ -21,7 +21,6 @@ use clap::ValueEnum;
 use splay_model::ListType;
 use splay_model::groups::Group;
 use splay_model::quantity::duration_text;
-use splay_model::seed::Seeding;
 use splay_overlay_svg::PictureKind;
 
 /// An option's identifier, and the [texts](FlagValue::texts) of its value.
@@ -110,7 +109,7 @@ macro_rules! written_as {
 pub(crate) use written_as;
 
 written_as! {
-    bool, u16, u32, u64, f64, String, Group, Seeding => ToString::to_string;
+    bool, u16, u32, u64, f64, String, Group => ToString::to_string;
     PathBuf => |path| path.display().to_string();
     Duration => |time| duration_text(*time);
     ListType => |kind| kind.name().to_owned();

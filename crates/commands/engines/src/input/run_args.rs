@@ -4,28 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
 use serde::{Deserialize, Serialize};
-use splay_model::seed::Seeding;
 use splay_overlay_svg::PictureKind;
 use splay_reporters::instance_set::InstanceSet;
-
-use super::options::options;
-
-options!(
-    /// `--seeding`, for every command that has a seed.
-    #[derive(Debug, Clone, Copy, Default, PartialEq, Args, Serialize, Deserialize)]
-    pub struct SeedingArgs {
-        /// Version of the seeding scheme; 1 reproduces the random numbers of releases up to 0.3.0 [default: 2].
-        #[arg(long = "seeding", value_name = "VERSION", hide_short_help = true)]
-        #[serde(rename = "seeding")]
-        pub chosen: Option<Seeding>,
-    }
-);
-
-impl SeedingArgs {
-    pub fn version(self) -> Seeding {
-        self.chosen.unwrap_or_default()
-    }
-}
 
 /// The results folder and the progress line.
 #[derive(Debug, Clone, Args, Serialize, Deserialize)]

@@ -75,11 +75,7 @@ impl Scenario {
         if has_churn || Some(value) == source.churn {
             let script_seed = script.as_ref().and_then(|script| script.seed);
             let seed = source.churn_seed.or(script_seed).unwrap_or(source.run_seed.number);
-            let settings = ExpandOptions {
-                seed: Some(seed),
-                seeding: source.run_seed.seeding,
-                ..ExpandOptions::default()
-            };
+            let settings = ExpandOptions { seed: Some(seed), ..ExpandOptions::default() };
             if script.is_none() && source.initial.is_some() {
                 let message = format!("{}: a trace has its own nodes; leave out -n", path.display());
                 return Err(Failure::Usage(message));

@@ -113,7 +113,6 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         list_type: submission.list_type,
         list_size: Some(submission.list_size).filter(|&size| size > 0),
         seed: submission.seed,
-        seeding: Default::default(),
         time_limit: Duration::try_from_secs_f64(submission.max_time).ok(),
         check_time: check_time(&submission),
         max_memory_bytes: Some(submission.limits.max_memory_bytes),

@@ -130,12 +130,6 @@ pub struct SimArgs {
     /// The runs execute in parallel, one per CPU core.
     #[arg(long, value_name = "LIST", conflicts_with = "seed", help_heading = "Run")]
     pub seeds: Option<Seeds>,
-    /// With --seeding 1, add 1000000000 to every seed except 1, as experiments do.
-    ///
-    /// Under that scheme, runs with different small seeds would otherwise share some random numbers. The
-    /// default seeding doesn't need this option.
-    #[arg(long, help_heading = "Run", hide_short_help = true)]
-    pub independent: bool,
     /// Execute this task of a parent process, and ignore the other options.
     #[arg(long, hide = true, value_parser = task::parse::<SimTask>)]
     pub task: Option<SimTask>,

@@ -31,7 +31,6 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 /// The content of simulation.json.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct SimulationFile {
-    #[serde(flatten)]
     seed: Seed,
     pub recording: String,
     /// Hash of the samples, and of what `math.random` gave.

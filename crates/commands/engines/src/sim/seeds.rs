@@ -73,8 +73,7 @@ pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
     let spec = SimSpec::simulated(args)?;
     note_single_seed(seeds.list());
     // The command for a single seed is in that seed's folder.
-    let mut more = vec!["--seeds".to_owned(), seeds.to_string()];
-    more.extend(args.independent.then(|| "--independent".to_owned()));
+    let more = ["--seeds".to_owned(), seeds.to_string()];
     Program::load(&spec.common.app)?;
     super::options::network(&spec)?;
     let results = Results::begin(&args.world.results.runs, &spec.name)?;

@@ -42,9 +42,6 @@ impl SimTask {
         let mut spec = args.world.spec();
         spec.engine.rules = args.rules.clone();
         spec.common.plot.clone_from(&args.output.plot);
-        if args.independent {
-            spec.common.set_seed(spec.seed().independent());
-        }
         SimTask {
             results: args.world.results.clone(),
             output: args.output.clone(),

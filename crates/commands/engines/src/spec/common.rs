@@ -16,7 +16,6 @@ use splay_overlay_svg::PictureKind;
 
 use super::json;
 use crate::input::options::options;
-use crate::input::run_args::SeedingArgs;
 use crate::input::scenario::initial_instances;
 
 /// Limit for the Lua heap of a sandboxed instance without `--memory`: the default of splayds.
@@ -83,9 +82,6 @@ options!(
         /// Seed all random choices.
         #[arg(long, value_name = "S", help_heading = "Run")]
         pub seed: Option<u64>,
-        #[command(flatten, next_help_heading = "Run")]
-        #[serde(flatten)]
-        pub seeding: SeedingArgs,
         /// Stop after this time, such as 500ms, 60s or 1m30s.
         #[arg(long = "for", value_name = "TIME", value_parser = positive_duration, help_heading = "Run")]
         #[serde(rename = "for_seconds", with = "json::optional_seconds")]
@@ -123,11 +119,11 @@ options!(
 
 impl Common {
     pub fn seed(&self) -> Seed {
-        self.seeding.version().seed(self.seed.unwrap_or_default())
+        Seed::new(self.seed.unwrap_or_default())
     }
 
     pub fn set_seed(&mut self, seed: Seed) {
-        (self.seed, self.seeding.chosen) = (Some(seed.number), Some(seed.seeding));
+        self.seed = Some(seed.number);
     }
 
     pub fn ports_per_instance(&self) -> u16 {
@@ -146,7 +142,6 @@ impl Common {
 
     /// Fills in the defaults that a flag can't state by itself.
     pub fn fill_defaults(&mut self) {
-        self.seeding.chosen.get_or_insert_default();
         self.list_size.take_if(|size| *size == 0);
         if self.sandbox {
             self.max_memory_bytes.get_or_insert(SANDBOX_MEMORY_BYTES);

@@ -35,7 +35,6 @@ const COMMON: Samples = &[
     &["--list-type=head", "--list-type=random"],
     &["--list-size=0", "--list-size=3"],
     &["--seed=1", "--seed=18446744073709551615"],
-    &["--seeding=1", "--seeding=2"],
     &["--for=1h", "--for=1.140000001s"],
     &["--check-time=1m"],
     &["--memory=20MiB", "--memory=64MB"],
@@ -203,11 +202,18 @@ fn the_key_jit_is_true_only_if_the_compiler_is_forced_on() {
     }
 }
 
-/// The `options.json` of nine runs of release 0.6.0, which together have every key.
+/// The `options.json` of nine runs of release 0.6.0, which together have every key, without the two options that are gone.
 fn released_options() -> impl Iterator<Item = (Vec<String>, Value)> {
     include_str!("0.6.0.jsonl").lines().map(|line| {
-        let options: Value = serde_json::from_str(line).unwrap();
-        (serde_json::from_value(options["command_line"].clone()).unwrap(), options)
+        let mut options = without(serde_json::from_str(line).unwrap(), &["seeding"]);
+        if let Some(network) = options.get_mut("network").and_then(Value::as_object_mut) {
+            network.remove("tcp");
+        }
+        let mut words: Vec<String> = serde_json::from_value(options["command_line"].clone()).unwrap();
+        while let Some(at) = words.iter().position(|word| word == "--seeding" || word == "--tcp") {
+            words.drain(at..at + 2);
+        }
+        (words, options)
     })
 }
 
@@ -262,8 +268,11 @@ fn options_json_keeps_the_keys_and_values_of_release_0_6_0() {
 
 #[test]
 fn a_simulation_that_release_0_6_0_stored_is_read_whole() {
-    for (words, released) in released_options().filter(|(words, _)| words[1] == "sim") {
-        let spec: SimSpec = serde_json::from_value(released.clone()).unwrap();
+    let stored = include_str!("0.6.0.jsonl").lines();
+    for (line, (words, released)) in
+        stored.zip(released_options()).filter(|(_, (words, _))| words[1] == "sim")
+    {
+        let spec: SimSpec = serde_json::from_str(line).unwrap();
         assert_eq!(without(json!(spec), &["command_line"]), without(released, &["command_line"]));
         let today = simulated(&words[2..]).unwrap();
         assert_eq!((spec.common, spec.engine, spec.groups), (today.common, today.engine, today.groups));

@@ -1,12 +1,12 @@
 //! Runs that are kept from one hunt to the next: `--corpus FOLDER`. Each is a fault script whose first line has the rest
-//! of the run: `# seed 17, seeding 2, instances 5, latency uniform(5ms,60ms)`.
+//! of the run: `# seed 17, instances 5, latency uniform(5ms,60ms)`.
 
 use std::path::{Path, PathBuf};
 
 use splay_common::failure::Failure;
 use splay_engines::input::churn;
 use splay_model::script::Script;
-use splay_model::seed::Seeding;
+use splay_model::seed::Seed;
 use splay_simulator::recording::hash;
 
 use super::TestCase;
@@ -50,10 +50,7 @@ impl Corpus {
 
 fn write(case: &TestCase) -> String {
     let latency = case.latency.map_or(String::new(), |latency| format!(", latency {latency}"));
-    format!(
-        "# seed {}, seeding {}, instances {}{latency}\n{}",
-        case.seed, case.seed.seeding, case.instances, case.script
-    )
+    format!("# seed {}, instances {}{latency}\n{}", case.seed, case.instances, case.script)
 }
 
 fn read(path: &Path, like: &TestCase) -> Result<TestCase, Failure> {
@@ -67,17 +64,14 @@ fn read(path: &Path, like: &TestCase) -> Result<TestCase, Failure> {
             None => (words, None),
         };
         let (seed, instances) = run.split_once(", instances ")?;
-        let (number, seeding) = match seed.split_once(", seeding ") {
-            Some((number, seeding)) => (number, seeding.parse().ok()?),
-            None => (seed, Seeding::unnamed()),
-        };
-        Some((seeding.seed(number.parse().ok()?), instances.trim().parse().ok()?, latency))
+        // Some releases wrote the version of their random numbers after the seed.
+        let number = seed.split_once(", seeding ").map_or(seed, |(number, _)| number);
+        Some((Seed::new(number.parse().ok()?), instances.trim().parse().ok()?, latency))
     };
     let (seed, instances, latency) = first().ok_or_else(|| Failure::Options {
         path: path.to_owned(),
         line: 1,
-        message: "a corpus file must begin with a line such as `# seed 17, seeding 2, instances 5`"
-            .to_owned(),
+        message: "a corpus file must begin with a line such as `# seed 17, instances 5`".to_owned(),
     })?;
     let script = if text.lines().skip(1).all(|line| line.trim().is_empty()) {
         Script::default()
@@ -89,7 +83,6 @@ fn read(path: &Path, like: &TestCase) -> Result<TestCase, Failure> {
 
 #[cfg(test)]
 mod tests {
-    use splay_model::seed::Seed;
     use std::time::Duration;
 
     use super::*;
@@ -111,6 +104,8 @@ mod tests {
         let mut found = Corpus::open(&folder.path().join("new"), &like).unwrap().cases;
         found.sort_by_key(|case| case.seed);
         assert_eq!(found.iter().map(write).collect::<Vec<_>>(), [write(&like), write(&case)]);
+        std::fs::write(folder.path().join("x.faults"), "# seed 17, seeding 1, instances 3\n").unwrap();
+        assert_eq!(Corpus::open(folder.path(), &like).unwrap().cases[0].seed, Seed::new(17));
         std::fs::write(folder.path().join("x.faults"), "at 1s crash {2}\n").unwrap();
         assert!(
             Corpus::open(folder.path(), &like).is_err_and(|error| error.to_string().contains("# seed 17"))

@@ -55,7 +55,6 @@ struct RunRules {
 /// Size of a run, before and after shrinking.
 #[derive(Debug, Clone, Serialize)]
 struct RunSize {
-    #[serde(flatten)]
     seed: Seed,
     instances: u32,
     virtual_seconds: f64,

@@ -17,10 +17,6 @@ pub fn expand_schedule(churn: &str, seed: Seed) -> Result<ChurnSchedule, String>
         let error = rule.span.error(format!("{}: give a job's faults with --faults", rule.fault.name()));
         return Err(wrong(error));
     }
-    let settings = ExpandOptions {
-        seed: script.seed.or(Some(seed.number)),
-        seeding: seed.seeding,
-        ..ExpandOptions::default()
-    };
+    let settings = ExpandOptions { seed: script.seed.or(Some(seed.number)), ..ExpandOptions::default() };
     Ok(expand(&script, &settings).map_err(wrong)?.trace.schedule())
 }

@@ -18,7 +18,7 @@ use crate::script::{
     ChurnAction, ChurnRate, ChurnRule, LeaveMode, NodeAmount, RuleTime, Script, SessionModel, SourceError,
     SourceSpan, seconds_text,
 };
-use crate::seed::{Purpose, Seeding, SplitMix64};
+use crate::seed::{Purpose, Seed, SplitMix64};
 
 /// Percentage of joining nodes that are new, where the script sets none.
 const DEFAULT_REPLACEMENT_PERCENT: f64 = 20.0;
@@ -43,7 +43,6 @@ pub(super) const DEFAULT_SEED: u64 = 1;
 pub struct ExpandOptions {
     /// Seed of the random choices; `None`: the script's seed, or 1.
     pub seed: Option<u64>,
-    pub seeding: Seeding,
     /// Where churn of two rules overlaps, only the rule that began last counts.
     pub latest_wins: bool,
     /// Correct contradictory rules with a warning, instead of an error.
@@ -108,7 +107,7 @@ pub(super) fn expand_population(
             min_online: options.min_online,
             is_group,
         },
-        options.numbers.clone().unwrap_or_else(|| options.seeding.seed(seed).stream(Purpose::Churn)),
+        options.numbers.clone().unwrap_or_else(|| Seed::new(seed).stream(Purpose::Churn)),
     );
     let mut run = Expander {
         options,

@@ -8,7 +8,7 @@ use super::rule_order::priority;
 use super::{ExpandOptions, ExpandedScript, NodeSession, expand};
 use crate::groups::{Group, Groups};
 use crate::script::{ChurnAction, ChurnRule, NodeAmount, Script, SourceError};
-use crate::seed::Purpose;
+use crate::seed::{Purpose, Seed};
 use crate::topology::Sites;
 
 /// Expands a script that has rules of churn. `initial` is the value of `-n`. `sites` places a number of nodes with their groups.
@@ -34,7 +34,7 @@ pub fn expand_for_job(
     script.churn.iter().try_for_each(|rule| check_rule(rule, names_groups))?;
 
     let seed = options.seed.or(script.seed).unwrap_or(DEFAULT_SEED);
-    let mut seeds = options.seeding.seed(seed).stream(Purpose::Churn);
+    let mut seeds = Seed::new(seed).stream(Purpose::Churn);
     let (mut lines, mut warnings) = (vec![Vec::new(); nodes as usize], Vec::new());
     let named = named_nodes(&script.churn, &groups, nodes)?;
     let group_of = |position: u32| {

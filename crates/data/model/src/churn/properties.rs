@@ -89,7 +89,7 @@ proptest! {
     #[test]
     fn populations_stay_in_their_bounds(script in rules(), seed: u64, latest_wins: bool, least in 0u64..30) {
         let settings = ExpandOptions {
-            seed: Some(seed), seeding: Default::default(), latest_wins, repair: true, ignore_empty: true,
+            seed: Some(seed), latest_wins, repair: true, ignore_empty: true,
             allow_creation: true, min_offline: S(least), min_online: S(least / 2), numbers: None,
         };
         let Ok(expansion) = expand(&script, &settings) else { return Ok(()) };

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::*;
 use crate::script::{ChurnAction, ChurnRate, LeaveMode, NodeAmount, RuleTime, Script, SourceError};
-use crate::seed::Seeding;
 
 const S: fn(u64) -> Duration = Duration::from_secs;
 
@@ -43,10 +42,6 @@ fn plain(text: &str) -> ChurnTrace {
     expanded(text, &ExpandOptions::default())
 }
 
-fn of_first_seeding(text: &str) -> ChurnTrace {
-    expanded(text, &ExpandOptions { seeding: Seeding::V1, ..ExpandOptions::default() })
-}
-
 fn refused(text: &str, settings: &ExpandOptions) -> SourceError {
     expand(&parsed(text), settings).expect_err(text)
 }
@@ -58,7 +53,7 @@ fn populations(trace: &ChurnTrace, seconds: &[u64]) -> Vec<u32> {
 
 #[test]
 fn samples_of_the_original() {
-    let trace = of_first_seeding(SAMPLES);
+    let trace = plain(SAMPLES);
     assert_eq!(populations(&trace, &[0, 150]), [0, 103]);
     // Churn keeps the population up to one node in each part of the period.
     for at in [600, 2000, 4829, 5400] {
@@ -364,19 +359,9 @@ fn seed_is_the_settings_or_the_scripts() {
 #[test]
 fn expansion_is_golden() {
     let script = "seed 42\nat 0s join 3\nfrom 10s to 40s join 2 churn 100%\nat 1m leave 1 gracefully";
-    assert_eq!(of_first_seeding(script).to_string(), GOLDEN);
-    let second = "0 38.607\n0\n0 38.24 38.401\n12.514 25.704 25.712\n17.5 18.445 31.585\n32.5 60g\n";
-    assert_eq!(plain(script).to_string(), second);
+    let expected = "0 38.607\n0\n0 38.24 38.401\n12.514 25.704 25.712\n17.5 18.445 31.585\n32.5 60g\n";
+    assert_eq!(plain(script).to_string(), expected);
 }
-
-const GOLDEN: &str = "\
-0 33.399
-0 17.415 17.5
-0 32.049 32.5
-11.599
-22.184 28.682 36.184
-34.929 60g
-";
 
 #[test]
 fn empty_and_oversized_traces_are_refused() {

@@ -119,7 +119,7 @@ impl FaultPlan {
     pub fn new(script: &Script, population: u32, seed: Seed) -> Result<FaultPlan, SourceError> {
         script.check_names()?;
         script.check_traces()?;
-        let seed = seed.seeding.seed(script.seed.unwrap_or(seed.number));
+        let seed = script.seed.map_or(seed, Seed::new);
         let mut plan = FaultPlan { rules: script.faults.clone(), ..FaultPlan::empty(population, seed) };
         plan.twins = script.twins(population.saturating_sub(script.twin_count()))?;
         let all: Vec<u32> = (1..=population).collect();

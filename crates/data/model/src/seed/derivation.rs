@@ -1,78 +1,10 @@
 //! Derives every stream of random numbers from the seed of a run, a purpose and an index.
-//!
-//! The command of a hunt keeps its version while its `found.faults` is beside its `hunt.json`. Version 1
-//! differs in these ways:
-//!
-//! * Instance *p* of seed *s* draws the numbers of instance *s* of seed *p*, and node lists and faults share
-//!   numbers.
-//! * `math.randomseed(x)` ignores the seed of the run.
-//! * In a simulation, each group of 32 ready instances runs 1 µs after the one before. Other threads run
-//!   during a signature, and reliable links end with their program.
-//! * `splay sim --independent` and experiments add 10⁹ to each seed but 1. With version 2, `--independent`
-//!   has no effect.
 
 use std::fmt;
-use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
 use super::{GAMMA, SplitMix64, mix};
-
-/// The version of the derivation, as `--seeding` takes it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(try_from = "u8", into = "u8")]
-pub enum Seeding {
-    /// That of releases up to 0.3.0. Some purposes and small seeds share their streams.
-    V1 = 1,
-    /// All streams are independent.
-    #[default]
-    V2 = 2,
-}
-
-const UNKNOWN_SEEDING: &str = "must be 2, or 1 for the random numbers of releases up to 0.3.0";
-
-impl Seeding {
-    /// The version of stored data and of peers that name none.
-    pub fn unnamed() -> Seeding {
-        Seeding::V1
-    }
-
-    pub fn is_unnamed(&self) -> bool {
-        *self == Seeding::unnamed()
-    }
-
-    pub fn seed(self, number: u64) -> Seed {
-        Seed { number, seeding: self }
-    }
-}
-
-impl From<Seeding> for u8 {
-    fn from(seeding: Seeding) -> u8 {
-        seeding as u8
-    }
-}
-
-impl TryFrom<u8> for Seeding {
-    type Error = &'static str;
-
-    fn try_from(version: u8) -> Result<Seeding, Self::Error> {
-        [Seeding::V1, Seeding::V2].into_iter().find(|known| *known as u8 == version).ok_or(UNKNOWN_SEEDING)
-    }
-}
-
-impl FromStr for Seeding {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Seeding, Self::Err> {
-        text.parse::<u8>().map_err(|_| UNKNOWN_SEEDING)?.try_into()
-    }
-}
-
-impl fmt::Display for Seeding {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        u8::from(*self).fmt(f)
-    }
-}
 
 /// The use of a stream, with the index that tells streams of one use apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -175,77 +107,30 @@ impl Purpose {
             Purpose::QueueNoise => [23, 0, 0],
         }
     }
-
-    /// The first state of its stream with [`Seeding::V1`].
-    fn state_in_v1(self, seed: u64) -> u64 {
-        let keyed = |key, number| SplitMix64::keyed(key, number).state;
-        match self {
-            Purpose::Instance { position, earlier_starts } => {
-                keyed(seed.wrapping_add(u64::from(earlier_starts) << 32), position.into())
-            }
-            Purpose::Reseed(own) | Purpose::DiskErrors(own) => own,
-            Purpose::RandomBytes | Purpose::Churn | Purpose::TraceNodes => seed,
-            Purpose::NodeList { position, instant } => {
-                keyed(seed.wrapping_add(instant.wrapping_mul(0xd134_2543_de82_ef95)), (position - 1).into())
-            }
-            Purpose::FaultGroup(index) => keyed(seed, u64::MAX - index),
-            Purpose::FaultTargets(number) | Purpose::Shrinking(number) => keyed(seed, number.into()),
-            Purpose::PowerFailure { position, earlier_failures } => {
-                keyed(seed, ((earlier_failures + 1) << 40) + u64::from(position))
-            }
-            Purpose::Topology => keyed(seed, 0x746f_706f),
-            Purpose::Sites => keyed(seed, 0x706c_6163_6573),
-            Purpose::Path { from, to } => keyed(seed ^ 0x6c69_6e6b, u64::from(from) << 32 | u64::from(to)),
-            Purpose::PairLatency { lower, higher } => {
-                keyed(seed ^ 0x7061_6972, u64::from(lower) << 32 | u64::from(higher))
-            }
-            Purpose::Placement => keyed(seed, 0x0070_6c61_6365),
-            Purpose::ExclusivePlacement => keyed(seed, 0x6578_636c),
-            Purpose::HuntRun(number) => keyed(seed, number),
-            Purpose::TableOrder => keyed(seed, 0x0070_6169_7273),
-            // No release with this version had them.
-            Purpose::LossBursts { .. }
-            | Purpose::LinkTargets { .. }
-            | Purpose::Multipath { .. }
-            | Purpose::QueueNoise => Seeding::V2.seed(seed).derive(self),
-        }
-    }
 }
 
-/// The seed of a run, and the version of the derivation. It is displayed as its number.
+/// The seed of a run. Its text and its JSON are the plain number.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
 pub struct Seed {
-    #[serde(rename = "seed")]
     pub number: u64,
-    #[serde(default = "Seeding::unnamed")]
-    pub seeding: Seeding,
 }
 
 impl Seed {
-    /// A seed with the latest derivation.
     pub fn new(number: u64) -> Seed {
-        Seeding::default().seed(number)
+        Seed { number }
     }
 
     /// The seed that comes `count` after this one.
     pub fn plus(self, count: u64) -> Seed {
-        self.seeding.seed(self.number.wrapping_add(count))
-    }
-
-    /// The seed of an experiment's run. With [`Seeding::V1`], instance p of seed s draws the numbers of instance s of seed p, so
-    /// at most one seed may be the number of an instance.
-    pub fn independent(self) -> Seed {
-        if self.seeding == Seeding::V1 && self.number != 1 { self.plus(1_000_000_000) } else { self }
+        Seed::new(self.number.wrapping_add(count))
     }
 
     /// The first state of a generator for a purpose.
     pub fn derive(self, purpose: Purpose) -> u64 {
         // The state is mixed before each word enters, so no two words can take each other's place.
         let absorb = |state: u64, word: u64| mix(state.wrapping_add(GAMMA)) ^ word;
-        match self.seeding {
-            Seeding::V1 => purpose.state_in_v1(self.number),
-            Seeding::V2 => mix(purpose.words().into_iter().fold(self.number, absorb)),
-        }
+        mix(purpose.words().into_iter().fold(self.number, absorb))
     }
 
     pub fn stream(self, purpose: Purpose) -> SplitMix64 {
@@ -259,11 +144,8 @@ impl Seed {
 
     /// The number that LuaJIT gets when a program calls `math.randomseed(argument)`.
     pub fn of_program(self, argument: f64) -> f64 {
-        match self.seeding {
-            Seeding::V1 => argument,
-            // Adding 0 makes -0 equal to 0. A double holds 53 bits exactly.
-            Seeding::V2 => (self.derive(Purpose::Reseed((argument + 0.0).to_bits())) >> 11) as f64,
-        }
+        // Adding 0 makes -0 equal to 0. A double holds 53 bits exactly.
+        (self.derive(Purpose::Reseed((argument + 0.0).to_bits())) >> 11) as f64
     }
 }
 
@@ -296,27 +178,22 @@ mod tests {
         all
     }
 
-    fn repeated_numbers(seeding: Seeding) -> usize {
+    #[test]
+    fn no_two_streams_overlap() {
         let (mut seen, mut repeated) = (HashSet::new(), 0);
-        for seed in (0..50).map(|number| seeding.seed(number)) {
+        for seed in (0..50).map(Seed::new) {
             for mut stream in purposes().into_iter().map(|purpose| seed.stream(purpose)) {
                 repeated += (0..20).filter(|_| !seen.insert(stream.next_u64())).count();
             }
         }
-        repeated
-    }
-
-    #[test]
-    fn no_two_streams_overlap() {
-        assert_eq!(repeated_numbers(Seeding::V2), 0);
-        assert!(repeated_numbers(Seeding::V1) > 0);
+        assert_eq!(repeated, 0);
     }
 
     /// Pearson's statistic for each pair of streams of a seed and the next one. It counts the quartiles of their first numbers.
-    fn chi_squares(seeding: Seeding) -> Vec<f64> {
+    fn chi_squares() -> Vec<f64> {
         const SEEDS: u64 = 480;
         let quartiles = |purpose, offset| -> Vec<u32> {
-            (0..SEEDS).map(|pair| seeding.seed(2 * pair + offset).stream(purpose).below(4)).collect()
+            (0..SEEDS).map(|pair| Seed::new(2 * pair + offset).stream(purpose).below(4)).collect()
         };
         let streams: Vec<_> =
             purposes().into_iter().flat_map(|one| [quartiles(one, 0), quartiles(one, 1)]).collect();
@@ -333,19 +210,10 @@ mod tests {
     fn streams_are_pairwise_independent() {
         // With 15 degrees of freedom the mean is 15, and one of 10^7 values exceeds 62.4. There are 7,381 pairs.
         const LIMIT: f64 = 62.4;
-        let values = chi_squares(Seeding::V2);
+        let values = chi_squares();
         let mean = values.iter().sum::<f64>() / values.len() as f64;
         // The 122 streams' own statistics give the mean a standard deviation of 0.45.
         assert!((mean - 15.0).abs() < 1.5, "{mean}");
         assert!(values.iter().all(|value| *value < LIMIT));
-        assert!(chi_squares(Seeding::V1).iter().any(|value| *value > LIMIT));
-    }
-
-    #[test]
-    fn data_without_a_version_has_the_first() {
-        let read = |text| serde_json::from_str::<Seed>(text).ok();
-        assert_eq!(read(r#"{"seed":3}"#), Some(Seeding::V1.seed(3)));
-        assert_eq!(read(r#"{"seed":3,"seeding":2}"#), Some(Seed::new(3)));
-        assert_eq!(read(r#"{"seed":3,"seeding":3}"#), None);
     }
 }

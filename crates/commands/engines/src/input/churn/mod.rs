@@ -14,7 +14,6 @@ use splay_model::quantity::duration;
 use splay_model::script::{ChurnRule, Script, SourceError, is_script_text, split_rules};
 use splay_reporters::warnings;
 
-use crate::input::run_args::SeedingArgs;
 use crate::input::topology::SiteSource;
 use crate::input::traces;
 
@@ -30,8 +29,6 @@ pub struct SettingsArgs {
     /// Seed the script's random choices [default: the script's `seed`, or 1].
     #[arg(long, value_name = "S")]
     pub seed: Option<u64>,
-    #[command(flatten)]
-    pub seeding: SeedingArgs,
     /// Where two rules' churn overlaps, apply only the later rule.
     #[arg(long)]
     pub latest_wins: bool,
@@ -56,7 +53,6 @@ impl From<&SettingsArgs> for ExpandOptions {
     fn from(args: &SettingsArgs) -> Self {
         ExpandOptions {
             seed: args.seed,
-            seeding: args.seeding.version(),
             latest_wins: args.latest_wins,
             repair: args.repair,
             ignore_empty: args.ignore_empty,
