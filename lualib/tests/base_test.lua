@@ -107,6 +107,11 @@ describe("Lua 5.1", function()
     expect(getfenv(setfenv(function() end, { x = 1 })).x).equal(1)
   end)
 
+  it("reads # as a comment on the first line, and as the length elsewhere", function()
+    expect(loadstring("# a comment\nreturn 4")()).equal(4)
+    expect((pcall(loadstring("return\n#1\n")))).equal(false)
+  end)
+
   it("prints integral numbers without a fraction", function()
     expect(tostring(2 ^ 16)).equal("65536")
     expect(tostring(10 / 2)).equal("5")

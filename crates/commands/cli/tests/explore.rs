@@ -138,3 +138,18 @@ fn what_would_be_ignored_is_refused() {
     workspace.write("app.lua", "require 'splay.base'");
     explore(&workspace, &["-n", "2"]).ended(5);
 }
+
+#[test]
+#[ignore = "full tier: needs other programs, or root"]
+fn a_refused_fork_is_a_shortage_rather_than_a_crash() {
+    if !rustix::process::geteuid().is_root() {
+        return splay_testing::skip("only root can count processes under an unused account");
+    }
+    let workspace = Workspace::with(FENCE);
+    let mut command = std::process::Command::new("setpriv");
+    // With either capability, the limit wouldn't apply.
+    command.args(["--ruid=54321", "--bounding-set=-sys_resource,-sys_admin", "prlimit", "--nproc=4"]);
+    command.arg(assert_cmd::cargo::cargo_bin("splay")).args(["explore", "app.lua", "-n3", "-j1"]);
+    let outcome = Outcome::from(command.current_dir(workspace.path()).output().unwrap()).ended(5);
+    assert!(outcome.err.contains("`ulimit -u`") && !outcome.err.contains("crashed"), "{outcome:?}");
+}
