@@ -21,7 +21,7 @@ class Slurm(common.Machines):
         return self.cluster.run("squeue --noheader").splitlines()
 
     def test_within_an_allocation(self):
-        hunt = "splay hunt raft -n 3 --for 10s --seeds 4 --on slurm"
+        hunt = "splay hunt raft -n 3 --for 10s --count 4 --on slurm"
         output = self.cluster.run(f"salloc -N 2 --ntasks-per-node=2 sh -c '{hunt} && squeue -h -o %T'")
         self.assertRegex(output, "(?s)on 2 machines, 4 at a time.*RUNNING")
         batch = "sbatch --wait -N 3 -o batch.log --wrap 'splay up --on slurm --exec splay nodes'"

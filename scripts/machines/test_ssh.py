@@ -85,7 +85,7 @@ class Ssh(common.Machines):
         output = self.cluster.run("splay run stay.lua --on ssh:node1,strange,nowhere,nobody@node2", status=14)
         self.assertRegex(output, "3 of 4 machines failed:\n  strange: .*Host key verification failed")
         self.assertRegex(output, "nowhere: .*resolve.*\n  nobody@node2: .*Permission denied")
-        self.assertIn("1 of 2 machines", self.cluster.run("splay hunt raft -n 3 --seeds 2 --on ssh:node1,nowhere"))
+        self.assertIn("1 of 2 machines", self.cluster.run("splay hunt raft -n 3 --count 2 --on ssh:node1,nowhere"))
         self.assert_nothing_remains()
 
     def test_runs_belong_to_the_host_that_a_name_resolves_to(self):
@@ -264,7 +264,7 @@ class Ssh(common.Machines):
 
     @long_tier
     def test_a_hunt_survives_a_cut_cable(self):
-        self.cluster.start(f"splay hunt raft -n 3 --for 10s --seeds 100 --json {self.on}")
+        self.cluster.start(f"splay hunt raft -n 3 --for 10s --count 100 --json {self.on}")
         self.cluster.wait_for_output("on 3 machines")
         self.drop("node2", "iifname eth0")
         self.assertIn("no answer for 30 s", self.cluster.wait_for_status(0))

@@ -103,7 +103,7 @@ impl Splay {
             .arg(file)
             .args(["--first-port", FIRST_PORT])
             .args(options)
-            .arg("--runs")
+            .arg("--results")
             .arg(&self.runs)
             .arg("--no-progress");
         if !arguments.is_empty() {
@@ -140,7 +140,7 @@ impl Splay {
             .arg("sim")
             .arg(&file)
             .args(options)
-            .arg("--runs")
+            .arg("--results")
             .arg(&self.runs)
             .args(["--no-progress", "--quiet"])
             .stdin(Stdio::null())

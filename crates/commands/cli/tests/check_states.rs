@@ -67,7 +67,7 @@ fn each_engine_lists_the_states() {
     );
     assert!(real.err.contains("`global`; not supported by this engine"), "{real:#?}");
 
-    assert_eq!(hunted(MIXED, "-n2 --for=5s --seeds=3", 5).0, ["always: held", "global: held", idle, late]);
+    assert_eq!(hunted(MIXED, "-n2 --for=5s --count=3", 5).0, ["always: held", "global: held", idle, late]);
     let explored = splay(&workspace, "explore app.lua -n2 --for=1s --json").ended(5);
     assert_eq!(
         states(&explored.out),
@@ -148,7 +148,7 @@ fn only_a_call_of_unreachable_makes_a_program_checked() {
         ("local function never() check.unreachable 'x' end", 0),
     ] {
         let said =
-            splay(&workspace(&format!("{text}\n{idle}")), "hunt app.lua -n2 --seeds=2").ended(status).err;
+            splay(&workspace(&format!("{text}\n{idle}")), "hunt app.lua -n2 --count=2").ended(status).err;
         assert_eq!(said.contains("also holds in dead code"), status == 0, "{said}");
     }
 }
@@ -164,9 +164,9 @@ fn the_last_request_of_a_client_may_be_open() {
       end
     end)";
     let program = |last, name| client.replace("LAST", last).replace("NAME", name);
-    hunted(&program("100", "request"), "-n2 --for=10s --seeds=3 --kinds=duplicate", 0);
-    hunted(&program("3", "''"), "-n2 --seeds=3 --kinds=duplicate", 0);
-    let (all, _) = hunted(&program("job.position", "''"), "-n2 --seeds=20", 5);
+    hunted(&program("100", "request"), "-n2 --for=10s --count=3 --kinds=duplicate", 0);
+    hunted(&program("3", "''"), "-n2 --count=3 --kinds=duplicate", 0);
+    let (all, _) = hunted(&program("job.position", "''"), "-n2 --count=20", 5);
     assert_eq!(all, ["request : never_exercised (abandoned)"]);
 }
 
@@ -435,7 +435,7 @@ fn a_verdict_does_not_make_up_for_a_set_without_updates() {
     let body = "local rpc = require 'splay.urpc' rpc.server(job.me.port)
         check.expose(function() return {} end) check.set('s', 1):add(1):fail()
         events.run(function() events.sleep(3) proof.judge { rpc = rpc, what = 'w', property = function() return true end } end)";
-    hunted(body, "-n2 --for=30s --kinds=delay --seeds=3", 5);
+    hunted(body, "-n2 --for=30s --kinds=delay --count=3", 5);
 }
 
 #[test]
@@ -444,7 +444,7 @@ fn a_hunt_names_the_checks_that_its_faults_have_weakened() {
         check.expose(function() return count end)
         check.global('g', function() highest = math.max(highest, count) return true end)
         events.run(function() while events.sleep(1) do count = count + 1 end end)";
-    let said = splay(&workspace(body), "hunt app.lua -n2 --for=9s --kinds=restart --seeds=9").ended(0).err;
+    let said = splay(&workspace(body), "hunt app.lua -n2 --for=9s --kinds=restart --count=9").ended(0).err;
     assert!(said.contains("of the runs: its condition lost its memory"), "{said}");
 }
 
@@ -468,7 +468,7 @@ fn convergence_takes_two_nodes() {
     let client = "if job.position > 1 then check.expose(function() return {} end) end
         check.converges('it', 3)
         events.run(function() events.sleep(9) end)";
-    hunted(client, "-n2 --seeds=3", 5);
+    hunted(client, "-n2 --count=3", 5);
 }
 
 /// A grow-only counter, whose replicas acknowledge their own increments.
@@ -492,7 +492,7 @@ const COUNTER: &str = "local messages, counts = require 'splay.messages', {}
 
 #[test]
 fn a_replica_that_is_cut_off_for_good_keeps_its_updates_to_itself() {
-    assert_eq!(hunted(COUNTER, "-n4 --seeds=30 --permanent", 0).0, ["clicks: held"]);
+    assert_eq!(hunted(COUNTER, "-n4 --count=30 --permanent", 0).0, ["clicks: held"]);
     assert!(simulated(COUNTER, "-n2 --for=30s -- totl", 1).1.contains("node 1 doesn't expose `totl`"));
     let workspace = workspace(COUNTER);
     workspace.write("f", "from 0s to 25s partition {3}");
@@ -520,7 +520,7 @@ fn a_hunt_warns_of_nodes_that_give_up_under_faults() {
     );
     let hunt = |body: &str| {
         let body = body.replace("update:ok()", "if job.position < 3 then update:ok() end");
-        splay(&workspace(&body), "hunt app.lua -n3 --seeds=30 --kinds=pause").ended(0).err
+        splay(&workspace(&body), "hunt app.lua -n3 --count=30 --kinds=pause").ended(0).err
     };
     assert!(hunt(&body).contains("warning: an instance exited after a fault in"));
     assert!(!hunt(COUNTER).contains("warning"));

@@ -117,7 +117,7 @@ fn an_excused_deadline_hides_no_later_violation() {
         "-n",
         "2",
         "--kinds=partition",
-        "--seeds=50",
+        "--count=50",
         "--latency=20ms",
     ]))
     .ended(1);

@@ -243,7 +243,7 @@ fn options_of_churn_in_a_run() {
         (&["run", "app.lua", "--churn", "app.lua"], 4, "app.lua:1:1: expected `at TIME`"),
         (&["run", "app.lua", "--churn-seed", "4"], 2, "--churn <FILE>"),
         (
-            &["run", "app.lua", "--churn", "a.trace", "--only", "4"],
+            &["run", "app.lua", "--churn", "a.trace", "--instance", "4"],
             2,
             "--instance names instance 4, but the run has only 3",
         ),

@@ -71,7 +71,7 @@ fn churn_tells_those_that_stay_and_lets_those_that_leave_say_goodbye() {
     workspace.write("day.trace", "0\n0 3\n0 5g\n7\n");
     let script = format!(
         "{WAIT}\
-        id=$(splay submit watch.lua --churn day.trace --grace-time 5 --detach)\n\
+        id=$(splay submit watch.lua --churn day.trace --grace 5 --detach)\n\
         waits 'sees 3 with itself true'\n\
         waits 'sees 2 with itself true'\n\
         waits 'sees 1 with itself true'\n\

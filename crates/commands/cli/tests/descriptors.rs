@@ -46,7 +46,7 @@ for = ["2s", "3s"]
 const COMMANDS: [&str; 6] = [
     "sim app.lua -n 3 --record app.rec",
     "replay app.rec",
-    "hunt app.lua -n 3 --seeds 2 --for 2s",
+    "hunt app.lua -n 3 --count 2 --for 2s",
     "explore app.lua -n 3 --for 2s",
     "experiment run files.toml",
     "test files_test.lua",

@@ -12,8 +12,8 @@ fn the_final_stop_of_churn_keeps_buffered_bytes() {
     );
     workspace.write("app.churn", "at 0s join 2\nat 2s stop\n");
     let script = "\
-        splay sim app.lua --sandbox --churn app.churn --runs kept/sim\n\
-        splay run app.lua --sandbox --churn app.churn --runs kept/run\n\
+        splay sim app.lua --sandbox --churn app.churn --results kept/sim\n\
+        splay run app.lua --sandbox --churn app.churn --results kept/run\n\
         id=$(splay submit app.lua --churn app.churn --detach)\n\
         splay logs $id -f\n\
         splay results $id -o kept/testbed\n\

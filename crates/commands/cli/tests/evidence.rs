@@ -230,7 +230,7 @@ fn a_condition_only_misses_the_time_in_which_its_node_is_down() {
 #[test]
 fn a_hunt_adds_up_the_evidence_and_keeps_the_gaps() {
     let hunt = |arguments: &str, status| {
-        let line = format!("hunt app.lua -n6 --seeds=4 -j1 --for=30s --kinds=clock -- {arguments}");
+        let line = format!("hunt app.lua -n6 --count=4 -j1 --for=30s --kinds=clock -- {arguments}");
         splay(&Workspace::with(STORE), &line).ended(status).err
     };
     assert!(hunt("kind=history", 0).contains("checks held: `it` (4 runs: "));
@@ -306,7 +306,7 @@ fn a_node_that_cannot_restart_keeps_a_hunt_from_passing() {
             local function main() events.sleep(1) value = 1 events.sleep(99) end
             check.expose(function() return value end) check.converges('it', 3) {start}"
         ));
-        let err = splay(&workspace, "hunt app.lua -n5 -j1 --sandbox --seeds=10 --kinds=restart").ended(5).err;
+        let err = splay(&workspace, "hunt app.lua -n5 -j1 --sandbox --count=10 --kinds=restart").ended(5).err;
         assert!(err.contains("failed after restarting") && err.contains("torn record"), "{err}");
         workspace.write("f", "at 5s restart node 2");
         let err = splay(&workspace, "sim app.lua -n3 --for=9s --sandbox --faults=f").ended(1).err;
@@ -344,7 +344,7 @@ fn only_the_nodes_of_a_check_have_to_come_back() {
         (global, "replicas hang", 5, "in most runs with a restart, a node never exposed a state"),
     ] {
         let line = format!(
-            "hunt app.lua --groups=all_nodes=4 -j1 --sandbox --seeds=8 --kinds=restart -- {arguments}"
+            "hunt app.lua --groups=all_nodes=4 -j1 --sandbox --count=8 --kinds=restart -- {arguments}"
         );
         let err = splay(&replicas_and_clients(declaration), &line).ended(status).err;
         assert!(err.contains(text), "{declaration} {arguments}: {err}");
@@ -391,7 +391,7 @@ fn a_set_that_is_too_large_to_read_at_every_step_still_shows_lost_and_invented_e
 fn a_deadline_that_only_the_source_meets_keeps_a_hunt_from_passing() {
     let body = "check.eventually('it', function() return job.position == 1 end, 60) events.run(function() events.sleep(99) end)";
     let outcome =
-        splay(&Workspace::with(&format!("{HEAD}{body}")), "hunt app.lua -n5 -j1 --seeds=10").ended(5);
+        splay(&Workspace::with(&format!("{HEAD}{body}")), "hunt app.lua -n5 -j1 --count=10").ended(5);
     assert!(outcome.err.contains("most nodes never met `it`"), "{outcome:#?}");
 }
 
@@ -399,7 +399,7 @@ fn a_deadline_that_only_the_source_meets_keeps_a_hunt_from_passing() {
 fn a_hunt_refuses_tolerated_faults_that_would_have_no_effect() {
     for kind in ["wipe", "disk"] {
         let workspace = Workspace::with(&format!("{HEAD} check.tolerates '{kind}' check.reachable 'it' ()"));
-        let hunt = |options| splay(&workspace, &format!("hunt app.lua -n2 -j1 --seeds=2 {options}"));
+        let hunt = |options| splay(&workspace, &format!("hunt app.lua -n2 -j1 --count=2 {options}"));
         assert!(hunt("").ended(2).err.contains("add --sandbox"));
         hunt("--sandbox").ended(0);
         assert!(hunt("--kinds=loss").ended(0).err.contains(&format!("not tried: {kind}")));

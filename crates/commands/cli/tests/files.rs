@@ -148,7 +148,7 @@ fn a_stop_of_churn_cuts_a_record_on_a_testbed() {
     let workspace = Workspace::with(&RECORDS.replace("\"log\"", "\"results/log\""));
     workspace.write("day.trace", "0 2\n0 2g\n0 3\n");
     let script = "\
-        id=$(splay submit app.lua --churn day.trace --grace-time 0s --detach)\n\
+        id=$(splay submit app.lua --churn day.trace --grace 0s --detach)\n\
         splay logs $id -f\n\
         splay results $id -o found\n";
     inside(&workspace, 1, script).ended(0);
@@ -262,7 +262,7 @@ fn a_journal_warns_of_the_records_of_others() {
     for words in [
         &simulation[..],
         &["sim", "app.lua", "--", "state"],
-        &["hunt", "app.lua", "-n3", "--failures", "--seeds=1", "--", "state"],
+        &["hunt", "app.lua", "-n3", "--failures", "--count=1", "--", "state"],
     ] {
         assert!(said(words).contains("begin with the journal `state`"), "{words:?}");
     }

@@ -127,7 +127,7 @@ fn a_hunt_keeps_the_size_of_groups_and_tells_of_a_misspelt_one() {
         check.always("all nodes", function() return job.total == 6 end)
         events.run(function() events.sleep(5) end)"#,
     );
-    let hunt = |groups| Outcome::of(workspace.splay(&["hunt", "app.lua", "--seeds=60", "--groups", groups]));
+    let hunt = |groups| Outcome::of(workspace.splay(&["hunt", "app.lua", "--count=60", "--groups", groups]));
     hunt("servers=2,clients=4").ended(0);
     let misspelt = hunt("servers=2,client=4").ended(1).err;
     assert!(
@@ -157,7 +157,7 @@ fn a_spared_group_gets_no_twin() {
         end)"#,
     );
     let hunt = |spare| {
-        let words = "hunt app.lua --groups servers=2,clients=2 --for 5s --twins 1 --kinds partition --seeds 20 --spare";
+        let words = "hunt app.lua --groups servers=2,clients=2 --for 5s --twins 1 --kinds partition --count 20 --spare";
         Outcome::of(workspace.splay(&words.split(' ').chain([spare]).collect::<Vec<_>>()))
     };
     hunt("clients").ended(0);
@@ -181,7 +181,7 @@ fn faults_name_the_groups_of_the_job() {
             [1, 1, 2, 2, 1, 2]
         );
     }
-    splay("hunt --seeds 4 --failures").ended(0);
+    splay("hunt --count 4 --failures").ended(0);
     workspace.write("f", "at 1s crash c\n");
     assert!(splay("sim").err.contains("has no group `c`"));
 }

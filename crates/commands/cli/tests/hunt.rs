@@ -92,7 +92,7 @@ fn a_violation_is_repeated_and_drawn() {
 #[test]
 fn a_hunt_without_a_violation_says_what_it_covered() {
     let workspace = Workspace::with(include_str!("hunt/broken/lock.lua"));
-    let words = ["hunt", "app.lua", "-n", "3", "--kinds", "duplicate", "--seeds", "4"];
+    let words = ["hunt", "app.lua", "-n", "3", "--kinds", "duplicate", "--count", "4"];
     let outcome = Outcome::of(workspace.splay(&words)).ended(0);
     assert!(
         outcome.err.contains("splay: covered: 3 instances; runs with duplicate 3; coverage last grew"),
@@ -114,16 +114,16 @@ fn a_hunt_reports_errors_and_counts_only_faults_with_an_effect() {
         Outcome::of(workspace.splay(&[&["hunt", "app.lua", "-n3"], words].concat())).ended(0).err
     };
     // The first run has no faults.
-    let restarts = hunt(&["--kinds=restart", "--seeds=4"]);
+    let restarts = hunt(&["--kinds=restart", "--count=4"]);
     assert!(
         restarts.contains("failed in 3 of the runs (--failures); first error: app.lua:3: started late"),
         "{restarts}"
     );
-    let disks = hunt(&["--kinds=disk", "--seeds=4"]);
+    let disks = hunt(&["--kinds=disk", "--count=4"]);
     assert!(disks.contains("; no faults") && !disks.contains("fails in"), "{disks}");
-    assert!(hunt(&["--kinds=disk", "--seeds=4", "--sandbox"]).contains("; runs with "));
+    assert!(hunt(&["--kinds=disk", "--count=4", "--sandbox"]).contains("; runs with "));
     // Each run has them with the probability 1/2; the range is three standard deviations.
-    let permanent = hunt(&["--permanent", "--seeds=40"]);
+    let permanent = hunt(&["--permanent", "--count=40"]);
     assert!(
         (10..30).any(|runs| permanent.contains(&format!("permanent faults in {runs} of"))),
         "{permanent}"
@@ -295,17 +295,6 @@ fn a_corpus_finds_an_old_mistake_at_once() {
 }
 
 #[test]
-fn a_count_given_as_the_folder_gets_a_warning() {
-    let workspace = Workspace::with("require('splay.check').always('well', function() return true end)");
-    let outcome =
-        Outcome::of(workspace.splay(&["hunt", "app.lua", "-n", "2", "--runs", "20", "--seeds", "2"]));
-    assert!(
-        outcome.err.contains("for 20 runs, use --count 20") && workspace.path().join("20").is_dir(),
-        "{outcome:?}"
-    );
-}
-
-#[test]
 fn a_condition_gets_time_without_faults() {
     let workspace = Workspace::with(
         "require 'splay.base' local check = require 'splay.check'\n\
@@ -313,7 +302,7 @@ fn a_condition_gets_time_without_faults() {
          events.run(function() events.sleep(50) end)",
     );
     let hunt =
-        |limit: &str| Outcome::of(workspace.splay(&["hunt", "app.lua", "--seeds", "3", "--for", limit]));
+        |limit: &str| Outcome::of(workspace.splay(&["hunt", "app.lua", "--count", "3", "--for", limit]));
     assert!(hunt("20s").ended(0).err.contains("try --for 62s"));
     assert!(hunt("35s").ended(0).err.contains("try --for 62s"));
     assert!(!hunt("60s").ended(0).err.contains("try --for"));
@@ -323,7 +312,7 @@ fn a_condition_gets_time_without_faults() {
 fn invalid_hunts_are_rejected() {
     let workspace =
         Workspace::with("require 'splay.base' events.run(function() events.sleep(1) error('oh') end)");
-    let outcome = Outcome::of(workspace.splay(&["hunt", "app.lua", "--seeds", "2"])).ended(1);
+    let outcome = Outcome::of(workspace.splay(&["hunt", "app.lua", "--count", "2"])).ended(1);
     assert!(outcome.err.contains("fails even without faults: app.lua:1: oh"), "{outcome:?}");
     let outcome = Outcome::of(workspace.splay(&["hunt", "app.lua", "--failures"])).ended(1);
     assert!(outcome.err.contains("no instance fails"), "{outcome:?}");
@@ -352,7 +341,7 @@ fn a_crash_during_a_slow_write_warns() {
 fn faults_of_disks_warn_without_the_sandbox() {
     let workspace = Workspace::with("");
     workspace.write("full", "at 0s full disk of {1}");
-    for command in ["sim app.lua --faults=full", "hunt app.lua --failures --seeds=2 --kinds=wipe"] {
+    for command in ["sim app.lua --faults=full", "hunt app.lua --failures --count=2 --kinds=wipe"] {
         for sandbox in [None, Some("--sandbox")] {
             let words: Vec<&str> = command.split(' ').chain(sandbox).collect();
             let said = Outcome::of(workspace.splay(&words)).ended(0).err;

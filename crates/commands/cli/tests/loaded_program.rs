@@ -44,7 +44,7 @@ fn a_testbed_records_what_was_loaded_and_not_what_was_sent() {
     for name in ["unused", "late"] {
         workspace.write(&format!("{name}.lua"), "");
     }
-    inside(&workspace, 2, "splay submit app.lua -n 2 --file late.lua --wait --runs runs").ended(0);
+    inside(&workspace, 2, "splay submit app.lua -n 2 --file late.lua --wait --results runs").ended(0);
     assert_eq!(names(&workspace), ["app.lua", "cyclon.lua", "late.lua"]);
 }
 

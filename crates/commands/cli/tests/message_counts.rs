@@ -142,7 +142,7 @@ fn real_engines_count_the_same_messages() {
         checked_usage(&workspace, transport);
         assert!(counts("drops:loss") && !counts("drops:unreachable") && !counts("drops"));
     }
-    inside(&workspace, 2, "splay submit app.lua -n 3 --for 3s --wait --runs runs -- rpcq").ended(0);
+    inside(&workspace, 2, "splay submit app.lua -n 3 --for 3s --wait --results runs -- rpcq").ended(0);
     checked_usage(&workspace, "a testbed");
     assert!(counts("wire_bytes") && counts("drops:queue") && !counts("drops:loss"));
 }

@@ -73,7 +73,7 @@ fn commands_warn_once_and_carry_on() {
     assert_eq!(run.lines(), ["0"]);
     assert!(workspace.summary()["warnings"][0].as_str().unwrap().contains("[not-a-list]"));
     let seeds = splay(&workspace, &["sim", "app.lua", "--seeds", "3"]).ended(0);
-    let hunt = splay(&workspace, &["hunt", "app.lua", "-n", "2", "--seeds", "2"]);
+    let hunt = splay(&workspace, &["hunt", "app.lua", "-n", "2", "--count", "2"]);
     workspace.write("e.toml", "app = 'app.lua'\nseeds = [1, 2]\ninstances = [1, 2]\n");
     let experiment = splay(&workspace, &["experiment", "run", "e.toml"]).ended(0);
     for outcome in [run, seeds, hunt, experiment] {

@@ -55,7 +55,7 @@ fn a_run_draws_its_overlay() {
         let again = Outcome::of(workspace.splay(&["plot", run, "ring", "-o", "-"])).ended(0);
         assert_eq!(again.out, workspace.result("ring.svg"), "{run}");
     }
-    let elsewhere = ["plot", "app", "ring", "-o", "-", "--runs", "elsewhere"];
+    let elsewhere = ["plot", "app", "ring", "-o", "-", "--results", "elsewhere"];
     Outcome::of(workspace.splay(&elsewhere)).ended(3);
     let options = workspace.result("options.json");
     assert!(options.contains("\"--plot\",\n    \"ring\""), "{options}");

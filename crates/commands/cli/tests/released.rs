@@ -115,7 +115,7 @@ fn results_of_runs_are_plotted() {
 fn a_kept_testbed() {
     let workspace = unpack("up");
     let folder = workspace.path().display().to_string();
-    let words = ["up", "-n", "1", "--keep", &folder, "--exec", "splay", "jobs", "--json"];
+    let words = ["up", "-n", "1", "--data", &folder, "--exec", "splay", "jobs", "--json"];
     let mut command = workspace.splay(&words);
     programs();
     command.env("XDG_CONFIG_HOME", workspace.path());

@@ -80,7 +80,7 @@ fn the_same_seed_draws_the_same() {
 #[test]
 fn only_shows_some_and_keeps_all() {
     let workspace = Workspace::with("print('line of ' .. job.position)");
-    let outcome = workspace.run(5, &["--only", "2,4-5"]).ended(0);
+    let outcome = workspace.run(5, &["--instance", "2,4-5"]).ended(0);
     let mut lines = outcome.lines();
     lines.sort_unstable();
     assert_eq!(lines, ["line of 2", "line of 4", "line of 5"]);
@@ -254,7 +254,7 @@ fn interrupt_ends_cleanly() {
             "2",
             "--first-port",
             &port,
-            "--runs",
+            "--results",
             signal_name(signal),
         ]);
         let log = format!("{}/app/latest/instances/2.log", signal_name(signal));
@@ -326,7 +326,7 @@ fn errors_name_what_is_wrong() {
         (&["run", "app.lua", "--nn", "3"], 2, "splay: unexpected argument '--nn' found"),
         (&["run", "app.lua", "--for", "soon"], 2, "not a duration such as 60"),
         (&["run", "app.lua", "-n", "0"], 2, "splay: invalid value '0' for '--instances <N>'"),
-        (&["run", "app.lua", "-n", "3", "--only", "4"], 2, "splay: --instance names instance 4"),
+        (&["run", "app.lua", "-n", "3", "--instance", "4"], 2, "splay: --instance names instance 4"),
         (&["walk"], 2, "splay: there is no command `walk`"),
     ];
     for (words, status, text) in cases {
@@ -368,7 +368,7 @@ fn runs_at_the_same_moment_have_ports_of_their_own() {
     for round in 1..=3 {
         let runs: Vec<_> = (0..4)
             .map(|run| {
-                workspace.start(&["run", "app.lua", "-n", "4", "--runs", &format!("runs-{round}-{run}")])
+                workspace.start(&["run", "app.lua", "-n", "4", "--results", &format!("runs-{round}-{run}")])
             })
             .collect();
         for run in runs {
@@ -384,7 +384,7 @@ fn ports_of_another_run_are_told() {
         Workspace::with("require 'splay.base' events.run(function() print('here') events.sleep(60) end)");
     let first = free_ports(4);
     let port = (first + 1).to_string();
-    let other = workspace.start(&["run", "app.lua", "-n", "3", "--first-port", &port, "--runs", "others"]);
+    let other = workspace.start(&["run", "app.lua", "-n", "3", "--first-port", &port, "--results", "others"]);
     eventually("the other run is there", || workspace.path().join("others/app/latest").exists());
     let words = ["run", "app.lua", "-n", "2", "--first-port", &first.to_string()];
     let outcome = Outcome::of(workspace.splay(&words)).ended(5);

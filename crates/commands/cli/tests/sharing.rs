@@ -108,14 +108,13 @@ fn runs_that_cannot_branch_are_made_from_their_start() {
 }
 
 #[test]
-fn a_hunt_accepts_from_start_and_leaves_no_folder() {
+fn a_hunt_leaves_no_folder() {
     let workspace = Workspace::with(PROGRAM);
     let temporary = tempfile::tempdir().unwrap();
     let mut hunt =
         workspace.splay(&["hunt", "app.lua", "-n", "2", "--for", "15s", "--kinds", "pause", "--json"]);
-    hunt.args(["--from-start", "--", "most=0"]).env("TMPDIR", temporary.path());
+    hunt.args(["--", "most=0"]).env("TMPDIR", temporary.path());
     let found: Value = serde_json::from_str(&Outcome::of(hunt).ended(1).out).unwrap();
-    assert_eq!(found["shared_virtual_seconds"], 0.0, "{found}");
     assert_eq!(found["violation"]["confirmed"], true, "{found}");
     assert_eq!(std::fs::read_dir(temporary.path()).unwrap().count(), 0, "no folder remains");
 }

@@ -29,7 +29,7 @@ fn json(text: &str) -> serde_json::Value {
 #[test]
 fn results_are_those_of_a_run_in_virtual_time() {
     let workspace = Workspace::with(TALK);
-    let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "4", "--only", "2"])).ended(0);
+    let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "4", "--instance", "2"])).ended(0);
     assert_eq!(outcome.out.lines().count(), 4, "{outcome:?}");
     assert!(outcome.out.starts_with("[2]    1.000 second 1\t"), "{outcome:?}");
     assert!(outcome.err.contains("of virtual time in "), "{outcome:?}");
@@ -78,7 +78,7 @@ fn a_stopped_run_and_a_failed_one_say_so() {
     assert!(outcome.err.contains("oh no"), "{outcome:?}");
     Outcome::of(workspace.splay(&["sim", "none.lua"])).ended(3);
     Outcome::of(workspace.splay(&["sim", "app.lua", "--cpu-model", "fast"])).ended(2);
-    Outcome::of(workspace.splay(&["sim", "app.lua", "--only", "9"])).ended(2);
+    Outcome::of(workspace.splay(&["sim", "app.lua", "--instance", "9"])).ended(2);
 }
 
 #[test]

@@ -102,7 +102,7 @@ fn a_hunt_saves_the_files_that_failed() {
     workspace.write("app.lua", &program);
     workspace.write("most.txt", "1");
     let edits = [("app.lua", "print 'fixed'"), ("most.txt", "99")];
-    let hunt = with_edits(&workspace, "hunt app.lua -n 2 --for 3s --seeds 20 --kinds duplicate", &edits);
+    let hunt = with_edits(&workspace, "hunt app.lua -n 2 --for 3s --count 20 --kinds duplicate", &edits);
     says(&hunt.ended(1), "app.lua changed while this command ran");
     assert_eq!(workspace.result("program/app.lua"), program);
     says(&splay(&workspace, "replay --saved runs/app/latest/found.rec").ended(0), "violates `at most once`");

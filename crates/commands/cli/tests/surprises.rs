@@ -213,7 +213,7 @@ fn a_hunt_says_the_same_about_rules_as_a_simulation() {
         let words = ["-n=4", "--for=20s", "--latency=1ms", option, script];
         says(&sim(&workspace, &words), text);
         let hunt =
-            Outcome::of(workspace.splay(&[&["hunt", "app.lua", "--seeds=2"][..], &words[..]].concat()));
+            Outcome::of(workspace.splay(&[&["hunt", "app.lua", "--count=2"][..], &words[..]].concat()));
         assert_eq!(hunt.err.matches(text).count(), 1, "{hunt:#?}");
     }
 }
@@ -223,7 +223,7 @@ fn a_hunt_says_the_same_about_rules_as_a_simulation() {
 fn a_job_without_a_results_folder_reports_rules_and_seeds() {
     let workspace = program("math.randomseed(os.time()) print(math.random()) events.sleep(1) events.exit()");
     workspace.write("f.faults", "at 0.5s pause {2} for 0.1s\nat 30s crash {1}\n");
-    let outcome = inside(&workspace, 1, "splay submit app.lua -n 8 --max-time 60 --wait --faults f.faults");
+    let outcome = inside(&workspace, 1, "splay submit app.lua -n 8 --for 60 --wait --faults f.faults");
     says(&outcome, "`at 30s crash {1}`, but the run ended at");
     says(&outcome, "calls `math.randomseed` after reading the clock");
     assert!(!outcome.err.contains("pause {2}`"), "{outcome:#?}");
@@ -234,8 +234,7 @@ fn a_job_without_a_results_folder_reports_rules_and_seeds() {
 fn a_job_that_is_submitted_again_reports_its_rules_too() {
     let workspace = program("events.sleep(0.2) events.exit()");
     workspace.write("f.faults", "at 3s crash {1}\nat 4s leave {2}\n");
-    let script =
-        "splay resubmit $(splay submit app.lua -n 2 --max-time 60 --detach --faults f.faults) --wait";
+    let script = "splay resubmit $(splay submit app.lua -n 2 --for 60 --detach --faults f.faults) --wait";
     let outcome = inside(&workspace, 1, script);
     says(&outcome, "crash {1}`, but the run ended at");
     says(&outcome, "the churn trace first changes the nodes at 4s, but the run ended at");
@@ -421,7 +420,7 @@ fn a_hunt_warns_of_the_users_rules_but_not_of_its_own() {
     let workspace = program("check.always('true', function() return true end) events.sleep(1000)");
     let hunt = |words: &[&str]| {
         Outcome::of(
-            workspace.splay(&[&["hunt", "app.lua", "-n=3", "--for=5s", "--seeds=10"], words].concat()),
+            workspace.splay(&[&["hunt", "app.lua", "-n=3", "--for=5s", "--count=10"], words].concat()),
         )
         .err
     };
@@ -500,7 +499,7 @@ fn each_limit_is_reported_only_when_it_is_hit(
         let step = 2 * (1 + random.below(3));
         for (amount, is_hit) in [(allowed - margin - step + 2, false), (allowed + margin + step, true)] {
             let name = format!("{limit}-{amount}");
-            script += &format!("{command} --runs {name} -- {limit} {amount} 2>{name}.err\n");
+            script += &format!("{command} --results {name} -- {limit} {amount} 2>{name}.err\n");
             runs.push((name, format!("an instance reached the limit {limit} of {allowed}"), is_hit));
         }
     }
@@ -547,7 +546,7 @@ fn limits_on_real_sockets() {
 #[test]
 #[ignore = "full tier: runs in real time"]
 fn limits_on_a_testbed() {
-    let command = "splay submit app.lua -n 3 --wait --kill-on-exit --quiet --max-time 20";
+    let command = "splay submit app.lua -n 3 --wait --kill-on-exit --quiet --for 20";
     each_limit_is_reported_only_when_it_is_hit(3, command, |workspace, script| inside(workspace, 1, script));
 }
 
@@ -579,8 +578,8 @@ fn real_engines_report_rules_and_seeds_too() {
     assert_eq!(simulated.len(), 5, "{simulated:#?}");
     workspace.run(4, &["--for=3s", "--faults=f.faults", "--workers=2"]).ended(0);
     assert_eq!(told(), simulated);
-    inside(&workspace, 2, &format!("{SUBMIT} -n 4 --max-time 3 --faults f.faults")).ended(0);
+    inside(&workspace, 2, &format!("{SUBMIT} -n 4 --for 3 --faults f.faults")).ended(0);
     assert_eq!(told(), simulated);
-    let detached = inside(&workspace, 1, "splay submit app.lua -n 4 --max-time 3 --faults f.faults").ended(0);
+    let detached = inside(&workspace, 1, "splay submit app.lua -n 4 --for 3 --faults f.faults").ended(0);
     says(&detached, "`at 30s crash {1}`, but the time limit is 3s");
 }

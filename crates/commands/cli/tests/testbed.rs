@@ -393,7 +393,7 @@ fn nothing_is_left() {
         let folder = workspace.path().join(format!("kept-{}", signal.as_raw()));
         let kept = folder.to_string_lossy().into_owned();
         let mut command = std::process::Command::new(programs());
-        command.args(["up", "-n", "1", "--keep", &kept]);
+        command.args(["up", "-n", "1", "--data", &kept]);
         command.env("XDG_CONFIG_HOME", workspace.path()).stdin(std::process::Stdio::null());
         let child = command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::piped()).spawn();
         let mut running = support::Running::new(child.expect("it starts"));
@@ -434,7 +434,7 @@ fn a_kept_testbed_keeps_its_address() {
     let workspace = Workspace::new();
     programs();
     let up = || {
-        let words = ["up", "-n", "1", "--keep", "kept", "--exec", "printenv", "SPLAY_CONTROLLER"];
+        let words = ["up", "-n", "1", "--data", "kept", "--exec", "printenv", "SPLAY_CONTROLLER"];
         let mut command = workspace.splay(&words);
         command.env("XDG_CONFIG_HOME", workspace.path());
         Outcome::of(command).ended(0).out

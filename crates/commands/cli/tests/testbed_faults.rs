@@ -36,7 +36,7 @@ fn assert_as_simulated(faults: &str) -> Workspace {
     };
     Outcome::of(workspace.splay(&["sim", "app.lua", "-n4", "--faults=f", "--seed=3", "--sandbox"])).ended(0);
     let simulated = observed();
-    submit(&workspace, "-n 4 --faults f --seed 3 --grace-time 1s").ended(0);
+    submit(&workspace, "-n 4 --faults f --seed 3 --grace 1s").ended(0);
     let real = observed();
     assert_eq!(real.0, simulated.0);
     assert_eq!(Vec::from_iter(real.1.symmetric_difference(&simulated.1)), [""; 0]);
@@ -85,7 +85,7 @@ fn a_partition_heals_for_the_bytes_of_an_instance_that_has_exited() {
         stream:send "late"
         stream:close()"#,
     );
-    submit(&workspace, "-n 2 --max-time 10s --faults 'from 1s to 2s partition {1}'").ended(0);
+    submit(&workspace, "-n 2 --for 10s --faults 'from 1s to 2s partition {1}'").ended(0);
     assert!(workspace.result("instances/1.log").contains("late"));
 }
 
@@ -138,7 +138,7 @@ fn a_file_that_was_not_sent_is_a_flaw() {
 #[ignore = "full tier: runs in real time"]
 fn a_paused_instance_does_not_lengthen_the_run() {
     let workspace = program("function job.on_stop() end events.sleep(60)");
-    submit(&workspace, "-n 1 --max-time 2s --grace-time 20s --faults 'at 1s pause {1}'").ended(0);
+    submit(&workspace, "-n 1 --for 2s --grace 20s --faults 'at 1s pause {1}'").ended(0);
     assert!(workspace.summary()["duration_seconds"].as_f64().unwrap() < 10.0);
 }
 
@@ -152,7 +152,7 @@ fn a_link_waits_for_its_peer_and_a_fault_that_spares_it_is_named() {
         function messages.on.hi() print "arrived" end
         if job.position == 1 then links.send(job.nodes[2], "hi") end"#,
     );
-    let outcome = submit(&workspace, "-n 2 --max-time 2s --faults 'at 0s loss 100% only hi'").ended(0);
+    let outcome = submit(&workspace, "-n 2 --for 2s --faults 'at 0s loss 100% only hi'").ended(0);
     assert!(workspace.result("instances/2.log").contains("arrived"));
     assert!(outcome.err.contains("no effect on reliable links, which carried 1"), "{outcome:#?}");
 }

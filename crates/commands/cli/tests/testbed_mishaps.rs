@@ -79,8 +79,7 @@ fn counters_have_the_seconds_before_a_crash() {
 fn a_thread_that_lacks_memory_names_the_limit() {
     let source =
         "require 'splay.base' events.run(function() local t = {} for n = 1, 1e9 do t[n] = { n } end end)";
-    let outcome =
-        inside(&Workspace::with(source), 1, "splay submit app.lua --max-memory 8MB --wait").ended(1);
+    let outcome = inside(&Workspace::with(source), 1, "splay submit app.lua --memory 8MB --wait").ended(1);
     assert!(outcome.err.contains("instance 1 hit the limit max_memory_bytes"), "{outcome:#?}");
 }
 
@@ -224,7 +223,7 @@ fn the_last_life_of_an_instance_leaves_its_file_whole() {
     );
     workspace.write("lives.trace", "0 0.15 0.16 0.3 0.31 3");
     let script = "\
-        id=$(splay submit app.lua --churn lives.trace --max-memory 100MB --max-disk 100MB --detach)\n\
+        id=$(splay submit app.lua --churn lives.trace --memory 100MB --max-disk 100MB --detach)\n\
         splay logs $id -f --kind out | tail -n 1\n\
         splay results $id -o got";
     let outcome = inside(&workspace, 1, script).ended(0);
@@ -287,7 +286,7 @@ fn a_job_says_that_its_only_machine_stalled_and_that_its_process_crashed() {
         Workspace::with("require 'splay.base' events.run(function() print('up') events.sleep(2) end)");
     let script = "\
         disturb() {\n\
-          rm -rf runs; splay submit app.lua -n 1 --wait --runs runs & job=$!\n\
+          rm -rf runs; splay submit app.lua -n 1 --wait --results runs & job=$!\n\
           until grep -qs up runs/app/latest/instances/1.log; do sleep 0.05; done\n\
           jobd=$(pgrep -P $(cat $SPLAY_UP/splayd-1.pid) -f jobd); eval \"$1\"\n\
           wait $job || echo status $?\n\

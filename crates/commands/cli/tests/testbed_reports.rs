@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::support::testbed::inside;
 use crate::support::{Outcome, Workspace};
 
-pub const SUBMIT: &str = "splay submit app.lua --wait --kill-on-exit --quiet --no-progress --runs runs";
+pub const SUBMIT: &str = "splay submit app.lua --wait --kill-on-exit --quiet --no-progress --results runs";
 
 const PRELUDE: &str = r#"require "splay.base"
 local check, measure = require "splay.check", require "splay.measure"
@@ -106,7 +106,7 @@ fn all_engines_leave_the_same_results() {
     assert_eq!((&simulated["greetings"], &simulated["churn"]), (&json!(3), &json!(4)), "{simulated:#}");
     assert_eq!(simulated["events"].as_array().unwrap().len(), 5, "{simulated:#}");
     assert_eq!(local("run"), simulated);
-    submit(&workspace, "--churn day.trace --max-time 3s").ended(0);
+    submit(&workspace, "--churn day.trace --for 3s").ended(0);
     assert_eq!(shape(&workspace), simulated);
     let summary = workspace.summary();
     assert_eq!((&summary["flaws"], &summary["machines"]), (&json!([]), &json!(["splayd-1", "splayd-2"])));
@@ -262,7 +262,7 @@ fn a_job_warns_about_layers_that_share_a_name_and_only_some_members() {
         "require('cyclon').start { members = job.position <= 2 and 'a' or { 2, 3, 4 } } events.exit()",
     );
     let script = "submit='splay submit app.lua --groups a=2,b=2'
-        $submit --wait; $submit --wait --runs runs
+        $submit --wait; $submit --wait --results runs
         id=$($submit --detach); splay logs $id -f; splay logs $id";
     let err = inside(&workspace, 2, script).ended(0).err;
     assert_eq!(err.matches("different `members` but share node 2").count(), 4, "{err}");

@@ -20,7 +20,7 @@ impl Up {
         let kept = workspace.path().join("up").to_string_lossy().into_owned();
         let count = splayds.to_string();
         let mut command = Command::new(programs());
-        command.args(["up", "-n", &count, "--keep", &kept]);
+        command.args(["up", "-n", &count, "--data", &kept]);
         // The session of the testbed is not that of the tested user.
         command.env("XDG_CONFIG_HOME", workspace.path().join("up-config"));
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());

@@ -43,7 +43,7 @@ fn every_command_shows_the_same_verdict_after_a_kill_or_the_time_limit() {
     {
         let workspace = Workspace::with(STALE_READ);
         let script = format!(
-            "splay submit app.lua --groups a=2:down=1Mbit --max-time {limit} --wait --runs runs >out &
+            "splay submit app.lua --groups a=2:down=1Mbit --for {limit} --wait --results runs >out &
              until grep -qs 'has read' out; do sleep 0.1; done
              id={LAST_JOB}
              {stop}
@@ -89,7 +89,7 @@ fn the_stored_verdict_uses_the_level_and_the_sessions() {
     let workspace = Workspace::with(&source);
     let script = format!(
         "for level in serializable causal; do
-           splay submit app.lua -n 2 --wait --runs runs -- $level || echo status $?
+           splay submit app.lua -n 2 --wait --results runs -- $level || echo status $?
            until splay job {LAST_JOB} --json >$level.json && grep -q '\"outcome\"' $level.json; do sleep 0.1; done
          done
          splay check runs/app/latest/histories/register.json || true"
@@ -126,9 +126,7 @@ fn a_step_of_the_clock_does_not_hide_a_stale_read() {
     }
     let workspace = Workspace::with(STALE_READ);
     workspace.write("step.c", STEPPING_CLOCK);
-    for words in
-        ["run app.lua -n 2 --for 3s", "up -n 2 --exec splay submit app.lua -n 2 --max-time 4s --wait"]
-    {
+    for words in ["run app.lua -n 2 --for 3s", "up -n 2 --exec splay submit app.lua -n 2 --for 4s --wait"] {
         let script = format!(
             r#"rm -f stepped out; cc -shared -fPIC -o step.so step.c
                LD_PRELOAD=$PWD/step.so "$0" {words} >out &
@@ -153,7 +151,7 @@ fn results_record_their_host_and_warn_of_files_in_memory() {
     programs();
     for words in [
         "run app.lua -n 1 --sandbox",
-        "up -n 1 --keep runs/up --exec splay submit app.lua --wait --runs runs",
+        "up -n 1 --data runs/up --exec splay submit app.lua --wait --results runs",
     ] {
         let mut command = workspace.splay(&words.split(' ').collect::<Vec<_>>());
         command.env("XDG_CONFIG_HOME", workspace.path());
@@ -173,7 +171,7 @@ fn fetching_results_shows_progress_and_outlives_the_controller() {
          for n = 1, 200 do local file = io.open('results/' .. n, 'w') file:write(('x'):rep(5000)) file:close() end",
     );
     let script = format!(
-        "splay submit app.lua -n 2 --wait --runs runs 2>errors &
+        "splay submit app.lua -n 2 --wait --results runs 2>errors &
          until grep -qs 'fetching result files: 1.0 MB so far' errors; do sleep 0.1; done
          splay kill {LAST_JOB} >/dev/null
          until [ -e runs/app/latest/machines.csv ]; do sleep 0.01; done

@@ -75,7 +75,7 @@ fn a_power_failure_says_when_it_spares_unsynced_changes() {
 #[test]
 #[ignore = "full tier: slow"]
 fn a_hunt_warns_once_of_a_bound_that_only_its_faults_reach() {
-    let line = "hunt app.lua -n2 --for=5s --seeds=20 --kinds=restart";
+    let line = "hunt app.lua -n2 --for=5s --count=20 --kinds=restart";
     let outcome = splay(&changing_files("append(1025)"), line, &[]).ended(0);
     assert_eq!(outcome.err.matches("spared unsynced data").count(), 1, "{outcome:?}");
 }
@@ -183,7 +183,7 @@ fn a_hunt_loses_whole_sites_however_many_there_are() {
             table += &format!("{name}{}\n", ",5".repeat(sites));
         }
         workspace.write("net.csv", &table);
-        let line = format!("hunt app.lua -n{} --topology=net.csv --for=2s --seeds=8", 4 * sites);
+        let line = format!("hunt app.lua -n{} --topology=net.csv --for=2s --count=8", 4 * sites);
         splay(&workspace, &line, &["--kinds=crash"]).ended(1);
         let outage = format!("crash {{1, {}, {}, {}}}", 1 + sites, 1 + 2 * sites, 1 + 3 * sites);
         let faults = workspace.result("original.faults");
@@ -208,7 +208,7 @@ fn a_hunt_says_when_it_ignores_injection_points() {
     );
     // The last one has few kinds in each run, but different ones.
     for (arguments, is_affected) in [("400", false), ("600", true), ("400 random", true)] {
-        let line = format!("hunt app.lua -n1 --for=2s --seeds=8 --kinds=pause -- {arguments}");
+        let line = format!("hunt app.lua -n1 --for=2s --count=8 --kinds=pause -- {arguments}");
         let outcome = splay(&workspace, &line, &[]).ended(0);
         assert_eq!(outcome.err.contains("so many kinds of messages"), is_affected, "{outcome:?}");
     }
@@ -338,7 +338,7 @@ mod long {
              end)",
         );
         for instances in [12, 13, 40] {
-            let line = format!("hunt app.lua -n{instances} --for=2s --seeds=60 --kinds=restart");
+            let line = format!("hunt app.lua -n{instances} --for=2s --count=60 --kinds=restart");
             let outcome = splay(&workspace, &line, &[]).ended(1);
             assert!(outcome.err.contains("violated: most nodes are whole"), "{outcome:?}");
             assert_eq!(outcome.err.contains("restarts at most 12 nodes"), instances > 12, "{outcome:?}");

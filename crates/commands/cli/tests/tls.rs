@@ -85,7 +85,7 @@ fn a_handshake_takes_the_round_trips_of_its_rfc() {
             .replace("    local plain", "    local began = misc.time()\n    local plain")
             .replace("    connection:send", "    print(('%.2f'):format(misc.time() - began)) os.exit(0)\n--");
         workspace.write("app.lua", &timed);
-        let words = ["sim", "app.lua", "-n", "2", "--latency", "50ms", "--only", "2"];
+        let words = ["sim", "app.lua", "-n", "2", "--latency", "50ms", "--instance", "2"];
         assert_eq!(Outcome::of(workspace.splay(&words)).ended(0).lines(), [seconds], "{protocol}");
     }
 }

@@ -108,7 +108,7 @@ fn a_list_of_latencies_is_explained_once() {
         .success()
         .stdout(contains("1 to 2: latency 11ms").and(contains("2 to 1: latency 13ms")).and(contains(note)));
     splay(folder, &["topology", "show", "pings.csv", "--json"]).success().stderr(format!("splay: {note}"));
-    let hunt = ["hunt", "nothing.lua", "-n", "2", "--seeds", "5", "--topology", "pings.csv"];
+    let hunt = ["hunt", "nothing.lua", "-n", "2", "--count", "5", "--topology", "pings.csv"];
     let output = splay(folder, &hunt).get_output().stderr.clone();
     assert_eq!(String::from_utf8(output).unwrap().matches("`rtt_ms` in ms").count(), 1);
 }

@@ -1,4 +1,4 @@
-//! Tests that the command line accepts what people type, that released spellings keep working, and that hints name the slip.
+//! Tests that the command line accepts what people type, and that hints name the slip.
 
 use crate::support::{Outcome, Workspace};
 
@@ -17,25 +17,11 @@ fn splay(workspace: &Workspace, line: &str, more: &[&str]) -> Outcome {
 }
 
 #[test]
-fn the_help_shows_one_name_and_the_released_one_still_parses() {
-    let workspace = Workspace::new();
-    for (command, shown, released, value) in [
-        ("sim", "--results", "--runs", "out"),
-        ("sim", "--instance", "--only", "1"),
-        ("sim", "--first-port", "--port", "99"),
-        ("run", "--results", "--runs", "out"),
-        ("hunt", "--count", "--seeds", "5"),
-        ("plot", "--results", "--runs", "out"),
-        ("attach", "--results", "--runs", "out"),
-        ("topology convert", "--rows", "--only", "a=b"),
-        ("submit", "--results", "--runs", "out"),
-        ("submit", "--slice", "--slice-milliseconds", "5"),
-        ("job", "--instance", "--only", "1"),
-        ("up", "--data", "--keep", "out"),
-    ] {
-        let help = splay(&workspace, command, &[released, value, "--help"]).ended(0).out;
-        let is_listed = |option: &str| help.contains(&format!("  {option} <"));
-        assert!(is_listed(shown) && !is_listed(released), "{command} {shown}: {help}");
+fn a_number_of_runs_leads_to_the_option() {
+    let workspace = Workspace::with(GREETING);
+    for wrong in ["--runs 20", "--seeds 20"] {
+        let refused = splay(&workspace, &format!("hunt app.lua {wrong}"), &[]).ended(2);
+        assert!(refused.err.contains("--count"), "{refused:?}");
     }
 }
 
@@ -49,13 +35,12 @@ fn a_hunt_takes_a_count_or_a_range_of_seeds() {
         hunt["violation"]["after"]["seed"].as_u64()
     };
     assert_eq!(first_seed("--seeds 7-9"), Some(7));
-    assert_eq!(first_seed("--seeds 7"), Some(1));
 
     workspace.write(
         "app.lua",
         &format!("require('splay.check').always('fine', function() return true end) {IDLE}"),
     );
-    for options in ["--seeds 7-9", "--seeds 3", "--count 3"] {
+    for options in ["--seeds 7-9", "--count 3"] {
         let out = splay(&workspace, &format!("hunt app.lua -n 2 --for 2s -j 1 --json {options}"), &[]).out;
         assert_eq!(serde_json::from_str::<serde_json::Value>(&out).unwrap()["runs"], 3, "{options}");
     }

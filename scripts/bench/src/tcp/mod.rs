@@ -75,7 +75,7 @@ impl<'a> Exchange<'a> {
             "star:latency={latency_us}us,bandwidth={bits_per_second}bps,loss={loss},queue={queue_packets}"
         );
         let mut command = Command::new(splay.binary());
-        command.args(engine).arg(splay.program_file("tcp.lua")).arg("--runs").arg(splay.runs());
+        command.args(engine).arg(splay.program_file("tcp.lua")).arg("--results").arg(splay.runs());
         command.args(["-n", "2", "--topology", &topology, "--seed", &seed.to_string(), "--"]);
         let output = command.args(&self.settings[..2]).output()?;
         seconds(&String::from_utf8_lossy(&[output.stdout, output.stderr].concat()))

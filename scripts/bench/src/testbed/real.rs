@@ -52,7 +52,7 @@ impl Testbed {
         }
         let (splayds, seats) = (SPLAYDS.to_string(), (INSTANCES / SPLAYDS).to_string());
         let kept = folder.join("up");
-        let words = ["up", "-n", &splayds, "--seats", &seats, "--first-port", FIRST_PORT, "--keep"];
+        let words = ["up", "-n", &splayds, "--seats", &seats, "--first-port", FIRST_PORT, "--data"];
         let up = Command::new(splay)
             .args(words)
             .arg(&kept)

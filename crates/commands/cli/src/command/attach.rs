@@ -39,7 +39,7 @@ pub struct AttachArgs {
     #[arg(short = 'e', value_name = "CODE", allow_hyphen_values = true)]
     code: Vec<String>,
     /// Look for runs in this folder.
-    #[arg(long = "results", alias = "runs", value_name = "DIR", default_value = "runs")]
+    #[arg(long = "results", value_name = "DIR", default_value = "runs")]
     #[arg(value_hint = ValueHint::DirPath)]
     runs: PathBuf,
 }

@@ -143,7 +143,7 @@ pub struct JobArgs {
     #[arg(long)]
     instances: bool,
     /// List only these instances, such as 3,7 or 1-5,9.
-    #[arg(long = "instance", alias = "only", value_name = "LIST")]
+    #[arg(long = "instance", value_name = "LIST")]
     only: Option<InstanceSet>,
     /// Print the job's program.
     #[arg(long, conflicts_with_all = ["instances", "only", "json"])]

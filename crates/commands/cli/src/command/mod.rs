@@ -181,12 +181,7 @@ impl CommandLine for Commands {
         let command = definition.find_subcommand(command).expect("one of the commands");
         // The experiment's own command line chooses the machines.
         let options = command.get_arguments().filter(|option| option.get_help_heading() != Some("Machines"));
-        options
-            .flat_map(|option| {
-                option.get_long().into_iter().chain(option.get_all_aliases().unwrap_or_default())
-            })
-            .map(str::to_owned)
-            .collect()
+        options.filter_map(clap::Arg::get_long).map(str::to_owned).collect()
     }
 
     fn parse(&self, words: &[String]) -> Result<Task, String> {

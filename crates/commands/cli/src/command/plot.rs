@@ -51,7 +51,7 @@ pub struct PlotArgs {
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
     /// Look for runs in this folder.
-    #[arg(long = "results", alias = "runs", value_name = "DIR", default_value = "runs")]
+    #[arg(long = "results", value_name = "DIR", default_value = "runs")]
     #[arg(value_hint = ValueHint::DirPath)]
     runs: PathBuf,
 }

@@ -81,7 +81,7 @@ pub struct SubmitArgs {
     ///
     /// With this option, a violated check stops the job, and the command uses the same exit statuses as
     /// `splay run --on`.
-    #[arg(long = "results", alias = "runs", value_name = "DIR", requires = "wait", conflicts_with = "json")]
+    #[arg(long = "results", value_name = "DIR", requires = "wait", conflicts_with = "json")]
     #[arg(value_hint = ValueHint::DirPath, help_heading = "Output")]
     runs: Option<PathBuf>,
     #[command(flatten)]

@@ -19,7 +19,7 @@ pub struct LatencyArgs {
     #[arg(long, value_name = "COLUMN", help_heading = HEADING)]
     value: Option<String>,
     /// Read only rows that have this value in this column.
-    #[arg(long = "rows", alias = "only", value_name = "COLUMN=CELL")]
+    #[arg(long = "rows", value_name = "COLUMN=CELL")]
     #[arg(value_parser = condition, help_heading = HEADING)]
     only: Option<(String, String)>,
     /// Unit of the latencies: s, ms, us or ns [default: the header's unit, or ms].

@@ -74,7 +74,7 @@ pub struct UpArgs {
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "0.0.0.0:8443", require_equals = false)]
     listen: Option<SocketAddr>,
     /// Keep all data in this folder.
-    #[arg(long = "data", alias = "keep", value_name = "DIR")]
+    #[arg(long = "data", value_name = "DIR")]
     keep: Option<PathBuf>,
     /// First port to assign to instances [default: 22000, or the next not used by another testbed or run].
     #[arg(long, value_name = "P", value_parser = clap::value_parser!(u16).range(1024..))]

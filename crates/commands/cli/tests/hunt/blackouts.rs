@@ -39,11 +39,11 @@ fn hunt(words: &str, status: i32) -> (Value, String) {
 #[test]
 #[ignore = "full tier: slow"]
 fn a_program_that_syncs_has_to_survive_a_blackout() {
-    let (report, _) = hunt("--seeds=40 -- always", 0);
+    let (report, _) = hunt("--count=40 -- always", 0);
     let untried =
         json!(["pause", "crash", "clock", "wipe", "corrupt", "disk", "join", "leave", "permanent", "twins"]);
     assert_eq!(report["not_tried"], untried);
-    let (report, _) = hunt("--seeds=40 -- once", 1);
+    let (report, _) = hunt("--count=40 -- once", 1);
     assert!(
         report["violation"]["faults"].as_str().unwrap().ends_with("restart all silently\n"),
         "{report:#}"
@@ -58,7 +58,7 @@ fn a_program_that_relies_on_its_peers_is_not_blamed() {
         ("-- once assumes", "a majority stays up"),
         ("--at-most=restart:1 -- once", "too few nodes"),
     ] {
-        let (report, said) = hunt(&format!("--seeds=20 {words}"), 0);
+        let (report, said) = hunt(&format!("--count=20 {words}"), 0);
         assert!(said.contains(reason), "{said}");
         assert!(report["not_tried"].as_array().unwrap().contains(&json!("blackout")), "{report:#}");
     }
@@ -67,6 +67,6 @@ fn a_program_that_relies_on_its_peers_is_not_blamed() {
 #[test]
 #[ignore = "full tier: slow"]
 fn any_program_can_ask_for_blackouts() {
-    hunt("--seeds=40 -- never tolerates", 1);
-    hunt("--seeds=8 --kinds=blackout -- never", 1);
+    hunt("--count=40 -- never tolerates", 1);
+    hunt("--count=8 --kinds=blackout -- never", 1);
 }

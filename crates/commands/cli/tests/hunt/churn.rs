@@ -83,12 +83,12 @@ fn repeat(workspace: &Workspace, command: &Value) -> Outcome {
 
 #[test]
 fn a_program_gets_no_churn_unless_it_says_so() {
-    hunt(&RING.replace("check.tolerates \"join leave\"", ""), &["-n5", "--seeds=60", "--", "trusting"], 0);
+    hunt(&RING.replace("check.tolerates \"join leave\"", ""), &["-n5", "--count=60", "--", "trusting"], 0);
 }
 
 #[test]
 fn a_hunt_names_the_tolerated_faults_that_it_leaves_out() {
-    let words = ["hunt", "app.lua", "-n5", "--seeds=2", "--kinds=join,delay"];
+    let words = ["hunt", "app.lua", "-n5", "--count=2", "--kinds=join,delay"];
     let said = Outcome::of(Workspace::with(RING).splay(&words)).ended(0).err;
     assert!(said.contains("not tried: leave, which the program tolerates"), "{said}");
 }
@@ -96,8 +96,8 @@ fn a_hunt_names_the_tolerated_faults_that_it_leaves_out() {
 #[test]
 #[ignore = "full tier: slow"]
 fn churn_leaves_a_log_its_quorum() {
-    hunt(CLIENTS, &["-n7", "--seeds=15", "--kinds=leave", "--", "raft", "3"], 0);
-    hunt(CLIENTS, &["-n7", "--seeds=15", "--kinds=leave", "--", "pbft", "5"], 0);
+    hunt(CLIENTS, &["-n7", "--count=15", "--kinds=leave", "--", "raft", "3"], 0);
+    hunt(CLIENTS, &["-n7", "--count=15", "--kinds=leave", "--", "pbft", "5"], 0);
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn raft_answers_a_distant_client() {
 #[test]
 #[ignore = "full tier: slow"]
 fn neighbours_leave_together() {
-    let (_, report) = hunt(HANDOVER, &["-n7", "--seeds=100", "--kinds=graceful-leave", "--latency=5ms"], 1);
+    let (_, report) = hunt(HANDOVER, &["-n7", "--count=100", "--kinds=graceful-leave", "--latency=5ms"], 1);
     let faults = report["violation"]["faults"].as_str().unwrap();
     assert!(faults.lines().count() == 2 && faults.matches("gracefully").count() == 2, "{report:#}");
 }
@@ -132,7 +132,7 @@ fn shrinking_keeps_a_size_that_passes_without_faults() {
       events.sleep(5)
       for i = 1, job.position == 1 and math.min(3, #job.nodes) or 0 do messages.send(job.nodes[i], "block") end
     end)"#;
-    let (_, report) = hunt(copies, &["-n5", "--seeds=40"], 1);
+    let (_, report) = hunt(copies, &["-n5", "--count=40"], 1);
     let after = &report["violation"]["after"];
     assert!(after["instances"].as_u64() >= Some(3) && after["rules"].as_u64() >= Some(1), "{report:#}");
 }
@@ -145,7 +145,7 @@ fn a_node_starts_under_a_clock_that_is_far_behind() {
     local start = misc.time()
     check.always("the start is not in the past", function() return start > job.started - 10 end)
     events.run(function() events.sleep(100) end)"#;
-    let (_, report) = hunt(boots, &["-n3", "--seeds=300"], 1);
+    let (_, report) = hunt(boots, &["-n3", "--count=300"], 1);
     let faults = report["violation"]["faults"].as_str().unwrap();
     assert!(faults.lines().count() == 2 && faults.contains("behind"), "{report:#}");
 }
@@ -169,11 +169,11 @@ mod long {
     #[test]
     #[ignore = "long tier"]
     fn joins_and_leaves_are_generated_and_shrunk() {
-        hunt(RING, &["-n5", "--seeds=60"], 0);
+        hunt(RING, &["-n5", "--count=60"], 0);
         for (bug, kinds, rule) in
             [("trusting", &[][..], " leave {"), ("closed", &["--kinds=join,leave"], " join {")]
         {
-            let (workspace, report) = hunt(RING, &[&["-n5", "--seeds=60"], kinds, &["--", bug]].concat(), 1);
+            let (workspace, report) = hunt(RING, &[&["-n5", "--count=60"], kinds, &["--", bug]].concat(), 1);
             let found = &report["violation"];
             let faults = found["faults"].as_str().unwrap();
             assert!(faults.lines().count() == 1 && faults.contains(rule), "{found:#}");
@@ -196,8 +196,8 @@ mod long {
             workspace.write("four.trace", "0\n0\n0 4\n2\n");
             let splay =
                 |words: &[&str], bug| Outcome::of(workspace.splay(&[words, churn, &["--", bug]].concat()));
-            splay(&["hunt", "app.lua", "--seeds=30"], "none").ended(0);
-            let found = splay(&["hunt", "app.lua", "--seeds=30", "--json"], "trusting");
+            splay(&["hunt", "app.lua", "--count=30"], "none").ended(0);
+            let found = splay(&["hunt", "app.lua", "--count=30", "--json"], "trusting");
             let report: Value = serde_json::from_str(&found.out).unwrap();
             if churn[1..] == ["--churn=at 1s join 2"] {
                 assert_eq!(found.status, Some(0), "{found:#?}");

@@ -364,7 +364,7 @@ fn a_deadline_within_the_backoff_of_tcp_has_a_hint() {
 
 #[test]
 fn a_hunt_that_ends_before_its_only_check_has_checked_nothing() {
-    let words = ["hunt", "app.lua", "-n4", "--for=3s", "--seeds=3"];
+    let words = ["hunt", "app.lua", "-n4", "--for=3s", "--count=3"];
     let outcome = Outcome::of(Workspace::with(ITEMS).splay(&words)).ended(5);
     assert!(outcome.err.contains("the run reached its time limit first"), "{outcome:?}");
     let with_invariant =

@@ -78,7 +78,7 @@ const MISTAKES: [(&str, &str, &str); 20] = [
 ];
 
 fn hunt(program: &str) -> Outcome {
-    let words = ["hunt", "app.lua", "-n3", "--for=30s", "--seeds=40", "--latency=20ms", "-j1"];
+    let words = ["hunt", "app.lua", "-n3", "--for=30s", "--count=40", "--latency=20ms", "-j1"];
     Outcome::of(Workspace::with(program).splay(&words))
 }
 

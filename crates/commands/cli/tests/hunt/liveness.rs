@@ -40,7 +40,7 @@ fn nodes_must_agree_in_time_and_stay_so() {
     says("sim app.lua --churn=late --for=40s -- to=once", 1, "violated at 35");
     says("sim app.lua -n3 --for=20s -- field=itmes", 1, "no instance exposes `itmes`");
     says("sim app.lua -n3 --for=10s", 0, "all have all");
-    says("hunt app.lua --churn=early --for=20s --seeds=2", 5, "not checked: `all have all`");
+    says("hunt app.lua --churn=early --for=20s --count=2", 5, "not checked: `all have all`");
     says("run app.lua -n3 --for=200ms", 0, "not checked: `all have all`");
 }
 
@@ -50,14 +50,14 @@ fn an_excused_disagreement_is_not_checked_until_the_nodes_agree() {
     let excused = "sim app.lua -n3 --faults=cut --excuse-deadlines";
     says(&format!("{excused} --for=30s -- to=once"), 0, "not checked: `all have all`");
     assert!(!splay(&format!("{excused} --for=30s"), 0).err.contains("not checked"));
-    let hunt = "hunt app.lua -n3 --kinds=partition --seeds=60";
+    let hunt = "hunt app.lua -n3 --kinds=partition --count=60";
     let said = splay(&format!("{hunt} --for=30s"), 0).err;
     assert!(!said.contains("not counted"), "{said}");
     says(&format!("{hunt} --for=16s -- to=once"), 0, "of the runs ended before the nodes had to agree");
     // The nodes have agreed at 15 s. Then a restart gives them more time than the run has.
     says("sim app.lua -n3 --for=30s --faults=restart", 0, "not checked: `all have all`");
-    says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 5, "2 of the runs ended before");
-    says("hunt app.lua -n3 --for=30s --faults=restart --seeds=2", 5, "except as scripted in --faults");
+    says("hunt app.lua -n3 --for=30s --faults=restart --count=2", 5, "2 of the runs ended before");
+    says("hunt app.lua -n3 --for=30s --faults=restart --count=2", 5, "except as scripted in --faults");
     assert!(!splay("sim app.lua -n3 --for=40s --faults=restart", 0).err.contains("not checked"));
 }
 
@@ -107,8 +107,8 @@ fn permanent_faults_that_cannot_work_are_refused() {
     ] {
         says(&format!("hunt app.lua --permanent {options}"), 2, "--permanent");
     }
-    says("hunt epidemic -n3 --permanent --seeds=6", 0, "can't check for progress");
-    says("hunt chord -n3 --permanent --seeds=6 --for=10s", 5, "try a longer --for");
+    says("hunt epidemic -n3 --permanent --count=6", 0, "can't check for progress");
+    says("hunt chord -n3 --permanent --count=6 --for=10s", 5, "try a longer --for");
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn a_hunt_counts_the_runs_with_excused_deadlines() {
            end
          end)",
     );
-    for (runs, is_excused) in [("--seeds=1", false), ("--seeds=10", true)] {
+    for (runs, is_excused) in [("--count=1", false), ("--count=10", true)] {
         let words = ["hunt", "app.lua", "-n2", "--kinds=pause", "--latency=20ms", runs];
         let said = Outcome::of(workspace.splay(&words)).ended(0).err;
         assert_eq!(said.contains("missed a deadline during a fault"), is_excused, "{said}");
@@ -139,9 +139,9 @@ mod long {
     #[test]
     #[ignore = "long tier"]
     fn only_permanent_faults_break_a_ring() {
-        says("hunt app.lua -n5 --seeds=100 -- to=next", 0, "not tried: permanent faults (--permanent)");
-        let found = violation("hunt app.lua -n5 --seeds=100 --permanent --spare=1 --json -- to=next");
+        says("hunt app.lua -n5 --count=100 -- to=next", 0, "not tried: permanent faults (--permanent)");
+        let found = violation("hunt app.lua -n5 --count=100 --permanent --spare=1 --json -- to=next");
         assert!(found["faults"].as_str().unwrap().starts_with("group core = {1, "), "{found:#}");
-        assert!(!splay("hunt app.lua -n5 --seeds=100 --permanent", 0).err.contains("not tried: permanent"));
+        assert!(!splay("hunt app.lua -n5 --count=100 --permanent", 0).err.contains("not tried: permanent"));
     }
 }

@@ -89,7 +89,7 @@ end)"#;
 fn programs_without_disks_get_crashes_that_never_end() {
     let workspace = Workspace::with(WAITS_FOR_ALL);
     let hunt = |options: &str, assumed: &str| {
-        let line = format!("hunt app.lua --groups servers=3 --for 15s --seeds 20 --json {options} --");
+        let line = format!("hunt app.lua --groups servers=3 --for 15s --count 20 --json {options} --");
         Outcome::of(workspace.splay(&line.split_whitespace().chain([assumed]).collect::<Vec<_>>()))
     };
     for assumed in ["crash restart", "crash:1-3 restart:1-3"] {

@@ -145,10 +145,10 @@ fn a_bug_is_found_whatever_the_number_of_cores() {
 #[test]
 #[ignore = "full tier: slow"]
 fn nothing_is_found_where_nothing_is_wrong() {
-    let (outcome, report) = twophase::SUBJECT.hunt(None, &["--seeds", "20"]);
+    let (outcome, report) = twophase::SUBJECT.hunt(None, &["--count", "20"]);
     outcome.ended(0);
     assert_eq!((&report["runs"], &report["violation"]), (&20.into(), &Value::Null));
-    let without_faults = twophase::SUBJECT.hunt(None, &["--seeds", "1"]).1;
+    let without_faults = twophase::SUBJECT.hunt(None, &["--count", "1"]).1;
     assert!(report["states"].as_u64() > without_faults["states"].as_u64(), "{report}");
 }
 
@@ -204,7 +204,7 @@ fn the_report_names_the_moment_and_spared_nodes_stay_up() {
             "hunt",
             "app.lua",
             "-n3",
-            "--seeds=60",
+            "--count=60",
             "--kinds=restart",
             option,
             "--",

@@ -11,7 +11,7 @@ use crate::support::{Outcome, Workspace};
 #[ignore = "full tier: slow"]
 fn no_permanent_cut_keeps_a_client_from_a_working_leader() {
     let workspace = Workspace::with(include_str!("../../../../../scripts/bench/bugs/election.lua"));
-    Outcome::of(workspace.splay(&["hunt", "app.lua", "-n6", "--permanent", "--seed=90001", "--seeds=60"]))
+    Outcome::of(workspace.splay(&["hunt", "app.lua", "-n6", "--permanent", "--seed=90001", "--count=60"]))
         .ended(0);
 }
 

@@ -110,7 +110,7 @@ fn a_hunt_keeps_only_the_twin_that_it_needs_and_none_that_is_spared() {
     // Without its faults, a longer repetition passes: it asks for no verdict.
     let after = found.err.split_whitespace().skip_while(|word| *word != "--judge-after").nth(1).unwrap();
     Outcome::of(workspace.splay(&["sim", "app.lua", "-n5", "--for=20s", "--judge-after", after])).ended(0);
-    hunt(&["--spare", "1", "--seeds", "60"]).ended(0);
+    hunt(&["--spare", "1", "--count", "60"]).ended(0);
 }
 
 /// Node 3 votes after the order of node 2, and so completes the quorum of node 1.

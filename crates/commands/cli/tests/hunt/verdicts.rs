@@ -30,7 +30,7 @@ fn hunt(workspace: &Workspace, more: &[&str], status: i32) -> (String, Value) {
 
 /// The name and message of the violation in the run without faults, which `splay sim` has repeated.
 fn violation(workspace: &Workspace) -> String {
-    let found = &hunt(workspace, &["--seeds", "1"], 1).1["violation"];
+    let found = &hunt(workspace, &["--count", "1"], 1).1["violation"];
     assert_eq!(found["confirmed"], true, "{found}");
     format!("{}: {}", found["name"].as_str().unwrap(), found["message"].as_str().unwrap())
 }
@@ -52,8 +52,8 @@ fn the_time_limit_allows_for_the_configured_loss() {
 #[test]
 fn each_run_has_a_verdict_whatever_happens_to_the_judge() {
     let workspace = judging("", "return proof.alive(rpc)");
-    assert_eq!(hunt(&workspace, &["--seeds", "100", "--failures"], 0).1["verdicts"], 100);
-    assert_eq!(hunt(&workspace, &["--seeds", "1"], 0).1["verdicts"], 1);
+    assert_eq!(hunt(&workspace, &["--count", "100", "--failures"], 0).1["verdicts"], 100);
+    assert_eq!(hunt(&workspace, &["--count", "1"], 0).1["verdicts"], 1);
 }
 
 #[test]
@@ -65,13 +65,13 @@ fn a_verdict_before_the_last_fault_does_not_count() {
 
 #[test]
 fn the_limit_begins_after_the_backoff_of_tcp() {
-    hunt(&judging("", "return age() > 16.5"), &["--seeds", "1"], 0);
+    hunt(&judging("", "return age() > 16.5"), &["--count", "1"], 0);
     assert_eq!(violation(&judging("", "return age() > 18.5, 'late'")), "the verdict: it wrong: late");
 }
 
 #[test]
 fn an_unfinished_property_gets_more_time() {
-    hunt(&judging("", "return age() > 500, 'busy', 'unfinished'"), &["--seeds", "1"], 0);
+    hunt(&judging("", "return age() > 500, 'busy', 'unfinished'"), &["--count", "1"], 0);
     assert_eq!(
         violation(&judging("", "return false, 'busy', 'unfinished'")),
         "the verdict: it unfinished: busy"
@@ -101,7 +101,7 @@ fn a_missing_verdict_is_a_violation() {
 #[test]
 fn a_run_that_never_reaches_the_judge_is_a_violation() {
     let barrier = "events.sleep(2) if job.position == 2 or not proof.alive(rpc) then return end";
-    let more = ["--seeds", "40", "--kinds", "partition"];
+    let more = ["--count", "40", "--kinds", "partition"];
     let (_, report) = hunt(&judging(barrier, "return true"), &more, 1);
     let found = &report["violation"];
     assert!(MISSING.ends_with(found["message"].as_str().unwrap()) && found["confirmed"] == true, "{found}");
@@ -109,14 +109,14 @@ fn a_run_that_never_reaches_the_judge_is_a_violation() {
 
 #[test]
 fn a_judge_that_begins_after_the_run_is_no_pass() {
-    let (notes, _) = hunt(&judging("events.sleep(11)", "return false"), &["--seeds", "2"], 5);
+    let (notes, _) = hunt(&judging("events.sleep(11)", "return false"), &["--count", "2"], 5);
     assert!(notes.contains("nothing was checked"), "{notes}");
-    hunt(&judging("proof.announce() events.sleep(11)", "return false"), &["--seeds", "2"], 1);
+    hunt(&judging("proof.announce() events.sleep(11)", "return false"), &["--count", "2"], 1);
 }
 
 #[test]
 fn an_error_before_the_last_fault_does_not_count() {
-    hunt(&judging("", "return assert(age() > 3)"), &["--seeds", "1"], 0);
+    hunt(&judging("", "return assert(age() > 3)"), &["--count", "1"], 0);
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn the_verdict_waits_for_the_faults_of_the_user() {
     let workspace = judging("", "return age() < 7.5, 'too old'");
     let hunt_until = |end: &str, status| {
         workspace.write("cut.faults", &format!("from 7s to {end} partition {{2}} from rest"));
-        hunt(&workspace, &["--seeds", "1", "--faults", "cut.faults"], status).0
+        hunt(&workspace, &["--count", "1", "--faults", "cut.faults"], status).0
     };
     hunt_until("9s", 1);
     assert!(hunt_until("20s", 5).contains("the verdict is not checked: the faults last until 20s"));
@@ -139,7 +139,7 @@ fn shrinking_keeps_the_reason_of_a_verdict() {
 #[test]
 fn a_program_that_ends_before_the_faults_is_unchecked() {
     let workspace = judging("events.thread(function() events.sleep(3) os.exit(0) end)", "return true");
-    let (notes, _) = hunt(&workspace, &["--seeds", "2"], 5);
+    let (notes, _) = hunt(&workspace, &["--count", "2"], 5);
     assert!(
         notes.contains("the verdict is not checked: the application finishes before the faults end at 6s"),
         "{notes}"
@@ -160,12 +160,12 @@ fn declared_faults_are_left_out_unless_they_are_asked_for() {
     for faults in ["crash restart clock", "crash:1 restart:1 clock:1"] {
         let workspace =
             judging(&format!("check.assume_no('{faults}', 'it forgets') {restarted}"), "return true");
-        let (notes, _) = hunt(&workspace, &["--seeds", "60"], 0);
+        let (notes, _) = hunt(&workspace, &["--count", "60"], 0);
         assert_eq!(
             notes,
             format!("splay: note: skipping `{faults}` faults: it forgets (override with --kinds)\n")
         );
-        hunt(&workspace, &["--seeds", "60", "--kinds", "restart"], 1);
+        hunt(&workspace, &["--count", "60", "--kinds", "restart"], 1);
     }
 }
 
@@ -173,7 +173,7 @@ fn declared_faults_are_left_out_unless_they_are_asked_for() {
 fn a_declaration_is_no_check_and_names_known_kinds() {
     let declaring =
         |faults: &str| Workspace::with(&format!("require 'splay.check'.assume_no('{faults}', 'why')"));
-    hunt(&declaring("crash"), &["--seeds", "2"], 5);
+    hunt(&declaring("crash"), &["--count", "2"], 5);
     let outcome = Outcome::of(declaring("rain").splay(&["hunt", "app.lua"])).ended(2);
     assert!(outcome.err.contains("check.assume_no: unknown fault kind `rain`"), "{outcome:?}");
 }

@@ -25,7 +25,7 @@ fn a_copy_loads_no_bundled_file() {
     for application in shipped::all() {
         let (workspace, name) = (Workspace::new(), application.name);
         splay(&workspace, &format!("apps copy {name}")).ended(0);
-        splay(&workspace, &format!("sim {name}.lua -n 6 --for 20s --runs tried"));
+        splay(&workspace, &format!("sim {name}.lua -n 6 --for 20s --results tried"));
         assert_eq!(borrowed_files(&workspace), [""; 0], "{name}");
         for (figure, _) in application.figures() {
             let has_quick = workspace.read(&format!("{figure}.toml")).contains("\n[quick");
@@ -45,7 +45,7 @@ fn a_copy_loads_no_bundled_file() {
                 shell(
                     &workspace,
                     &format!(
-                        "{}/splay sim -q --for=1ms --runs=tried {} 2>errors || cat errors",
+                        "{}/splay sim -q --for=1ms --results=tried {} 2>errors || cat errors",
                         splay_folder.display(),
                         words.join(" ")
                     ),

@@ -74,7 +74,8 @@ fn a_job_takes_the_same_modules_and_flags_as_a_run() {
     );
     workspace.write("json.lua", "return load 'return 6 * 707'()");
     let script = "splay submit app.lua -n 1 --wait --for 1s --memory 10MB --grace 0s
-                  splay submit app.lua -n 1 --wait --max-time 1s --max-memory 10MB --grace-time 0s || echo status $?";
+                  echo max_time = 1 >limit.toml
+                  splay submit app.lua -n 1 --wait --config limit.toml --memory 10MB --grace 0s || echo status $?";
     let out = crate::support::testbed::inside(&workspace, 1, script).ended(0).out;
     assert!(out.contains(" 4242") && out.contains("status 10"), "{out}");
 }

@@ -65,7 +65,7 @@ impl Subject {
         is_right: impl Fn(&Outcome) -> bool,
     ) -> Outcome {
         let mut command = self.workspace.splay(&[engine, "app.lua", "-n", &size.to_string(), "--for=40s"]);
-        command.args((engine == "sim").then_some("--port=20001"));
+        command.args((engine == "sim").then_some("--first-port=20001"));
         let mut source = self.source.clone();
         match variation {
             Variation::Plain => {}

@@ -50,7 +50,7 @@ fn real_engines_count_overflows_too() {
         assert!((10..40).contains(&outcome.lines().len()), "{outcome:?}");
     };
     check(splay(&workspace, &format!("run {options}")));
-    check(inside(&workspace, 2, &format!("splay submit {options} --wait --runs runs")).ended(0));
+    check(inside(&workspace, 2, &format!("splay submit {options} --wait --results runs")).ended(0));
 }
 
 #[test]

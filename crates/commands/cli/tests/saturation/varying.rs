@@ -129,7 +129,7 @@ fn real_engines_follow_them_too() {
         assert_follows_the_schedule(&splay(&workspace, &format!("run {options}")), 0.25);
     }
     for script in &SCRIPTS[1..] {
-        let command = format!("splay submit app.lua -n 2 --faults {script} --for 9s --wait --runs runs");
+        let command = format!("splay submit app.lua -n 2 --faults {script} --for 9s --wait --results runs");
         assert_follows_the_schedule(&inside(&workspace, 2, &command).ended(0), 0.25);
     }
 }
@@ -168,7 +168,7 @@ fn a_hunt_saves_the_trace_with_its_faults() {
         "2",
         "--for",
         "6s",
-        "--seeds",
+        "--count",
         "2",
         "--faults",
         "lte.faults",

@@ -151,7 +151,7 @@ fn a_hunt_shrinks_a_rule_with_where() {
     let workspace = Workspace::with(&format!("{begun}\n{check}\n{ROTATION}"));
     let script = "at 0.5s pause 1 where `log:is_leader()` for 1s\nat 2.5s restart 1 where `log:is_leader()`";
     let outcome =
-        splay(&workspace, "hunt app.lua -n 5 --for 5s --seeds 3 --json --faults", &[script]).ended(1);
+        splay(&workspace, "hunt app.lua -n 5 --for 5s --count 3 --json --faults", &[script]).ended(1);
     let report: serde_json::Value = serde_json::from_str(&outcome.out).unwrap();
     assert_eq!(report["violation"]["confirmed"], true, "{report:#}");
     assert_eq!(

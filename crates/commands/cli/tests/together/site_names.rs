@@ -105,7 +105,7 @@ fn all_engines_have_the_same_sites_and_latencies() {
         let options = format!("app.lua -n 7 {network}");
         let simulated = answers(&workspace, splay(&workspace, &format!("sim {options}"), &[]));
         assert_eq!(answers(&workspace, splay(&workspace, &format!("run {options}"), &[])), simulated);
-        let job = inside(&workspace, 2, &format!("splay submit {options} --wait --runs runs"));
+        let job = inside(&workspace, 2, &format!("splay submit {options} --wait --results runs"));
         assert_eq!(answers(&workspace, job), simulated);
     }
 }
@@ -174,7 +174,7 @@ fn real_engines_crash_a_site() {
     write_matrix(&workspace, &mut SplitMix64::new(1));
     workspace.write("a.faults", "at 0.5s restart \"New York\"\n");
     let options = "app.lua -n 6 --topology net.csv --topology-places shuffled --seed 5 --faults a.faults";
-    let job = inside(&workspace, 2, &format!("splay submit {options} --max-time 2s --wait"));
+    let job = inside(&workspace, 2, &format!("splay submit {options} --for 2s --wait"));
     for outcome in [job, splay(&workspace, &format!("run {options} --for 1s"), &[])] {
         for node in 1..=6 {
             let starts: Vec<&str> =
@@ -265,7 +265,7 @@ end)"#;
 #[ignore = "full tier: slow"]
 fn a_hunt_loses_whole_sites() {
     let workspace = Workspace::with(ONE_SITE);
-    let line = "hunt app.lua -n 12 --topology regions:regions=3 --for 10s --seeds 40 --kinds";
+    let line = "hunt app.lua -n 12 --topology regions:regions=3 --for 10s --count 40 --kinds";
     for kind in ["crash", "partition"] {
         splay(&workspace, line, &[kind]).ended(1);
         let faults = workspace.result("original.faults");

@@ -54,7 +54,7 @@ fn on_real_sockets_and_on_a_testbed() {
     let workspace = workspace();
     for (options, trips) in [PINNED, CONSTANT] {
         assert_trips(splay(&workspace, &format!("run {options} --for 4s"), &[]), trips);
-        assert_trips(inside(&workspace, 2, &format!("splay submit {options} --max-time 4s --wait")), trips);
+        assert_trips(inside(&workspace, 2, &format!("splay submit {options} --for 4s --wait")), trips);
     }
 }
 
@@ -125,7 +125,7 @@ fn the_tables_of_real_runs_include_sites() {
     for (options, sites) in PLACEMENTS {
         splay(&workspace, &format!("run {options}"), &[]).ended(0);
         assert_eq!(recorded_sites(&workspace), sites);
-        inside(&workspace, 2, &format!("splay submit {options} --wait --runs runs")).ended(0);
+        inside(&workspace, 2, &format!("splay submit {options} --wait --results runs")).ended(0);
         assert!(workspace.summary()["machines"].is_array(), "the latest results are those of the job");
         assert_eq!(recorded_sites(&workspace), sites);
     }

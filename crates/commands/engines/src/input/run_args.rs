@@ -11,7 +11,7 @@ use splay_reporters::instance_set::InstanceSet;
 #[derive(Debug, Clone, Args, Serialize, Deserialize)]
 pub struct ResultsArgs {
     /// Keep the results in this folder.
-    #[arg(long = "results", alias = "runs", value_name = "DIR", default_value = "runs")]
+    #[arg(long = "results", value_name = "DIR", default_value = "runs")]
     #[arg(value_hint = ValueHint::DirPath, help_heading = "Output")]
     pub runs: PathBuf,
     /// Hide the progress line, which appears only if standard error is a terminal.
@@ -23,7 +23,7 @@ pub struct ResultsArgs {
 #[derive(Debug, Clone, Default, Args, Serialize, Deserialize)]
 pub struct OutputArgs {
     /// Show only these instances' output, such as 3,7 or 1-5,9.
-    #[arg(long = "instance", alias = "only", value_name = "LIST")]
+    #[arg(long = "instance", value_name = "LIST")]
     #[arg(help_heading = "Output", hide_short_help = true)]
     // A child process prints nothing.
     #[serde(skip)]

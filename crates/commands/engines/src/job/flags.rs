@@ -1,11 +1,9 @@
 //! The flags of `splay submit` that describe a job, and the words that repeat them.
 
 use std::sync::LazyLock;
-use std::time::Duration;
 
 use clap::{Arg, Args, Command, FromArgMatches};
 use serde::{Deserialize, Serialize};
-use splay_model::quantity::positive_duration;
 use splay_model::seed::Seed;
 
 use super::options::JobOptions;
@@ -17,10 +15,6 @@ options! {
     pub struct SubmissionFlags {
         #[command(flatten)]
         pub options: JobOptions,
-        /// The released spelling of `--for`. It's no mere alias, because `--wait` exits with status 10 when this limit is reached.
-        #[arg(long = "max-time", value_name = "TIME", value_parser = positive_duration)]
-        #[arg(conflicts_with = "max_time", hide = true)]
-        pub kill_after: Option<Duration>,
         /// A sweep has started the testbed with `--on`, so the job gets the defaults of `splay run --on`.
         #[arg(long = "own-testbed", hide = true)]
         pub has_own_testbed: bool,
@@ -70,7 +64,6 @@ impl SubmissionFlags {
         for (id, _) in given(&self.options) {
             options.take(id, &self.options);
         }
-        options.max_time = self.kill_after.or(options.max_time);
     }
 }
 

@@ -72,8 +72,9 @@ impl OptionFile<'_> {
 fn find_key(key: &str) -> Result<&'static str, String> {
     let name = match OLD_KEYS.iter().find(|(old, _)| *old == key) {
         Some((_, name)) => name,
-        // A file can also be a submission from the API, which has this field in place of the ratio.
+        // A file can also be a submission from the API, which has these fields.
         None if key == "udp_drop_per_million" => "udp_drop_ratio",
+        None if key == "slice_milliseconds" => "slice",
         None => key,
     };
     keys().into_iter().find(|id| *id == name).ok_or_else(|| {
@@ -124,13 +125,14 @@ fn split_items(id: &str, text: &str) -> Vec<String> {
     }
 }
 
-/// Converts the values of the two keys that are written differently from their flags.
+/// Converts the values of the keys that are written differently from their flags.
 fn in_form_of_flag(key: &str, text: &str) -> Result<String, String> {
     match key {
         "localization" => {
             let continent = CONTINENTS.iter().find(|(code, _)| code.eq_ignore_ascii_case(text));
             Ok(continent.map_or(text, |(_, name)| name).to_owned())
         }
+        "slice_milliseconds" => Ok(format!("{}ms", whole::<u32>(text)?)),
         "udp_drop_per_million" => match whole::<u32>(text)? {
             count @ ..=1_000_000 => Ok((f64::from(count) / 1e6).to_string()),
             _ => Err("must be at most 1000000".to_owned()),

@@ -60,7 +60,7 @@ options! {
         pub keep_broken: bool,
         /// Set how long job.on_stop may run when the job is killed [default: 5s].
         #[arg(long = "grace", value_name = "TIME", value_parser = duration)]
-        #[arg(alias = "grace-time", help_heading = "Run", hide_short_help = true)]
+        #[arg(help_heading = "Run", hide_short_help = true)]
         pub grace_time: Option<Duration>,
         /// Fill each node list with the job's first nodes (head) or a random sample (random).
         #[arg(long, value_name = "TYPE", value_parser = list_type)]
@@ -140,10 +140,6 @@ impl JobOptions {
             "topology" | "latency" => {
                 self.topology.clone_from(&later.topology);
                 self.latency.clone_from(&later.latency);
-            }
-            "slice" | "slice_milliseconds" => {
-                self.limits.slice = later.limits.slice;
-                self.limits.slice_milliseconds = later.limits.slice_milliseconds;
             }
             "private" | "public" => {
                 self.private = later.private;

@@ -31,7 +31,7 @@ options!(
         #[command(flatten)]
         pub network: NetworkOptions,
         /// Give every instance this port, on its own address.
-        #[arg(long = "first-port", alias = "port", value_name = "P", default_value_t = DEFAULT_PORT)]
+        #[arg(long = "first-port", value_name = "P", default_value_t = DEFAULT_PORT)]
         #[arg(value_parser = clap::value_parser!(u16).range(1..))]
         #[arg(help_heading = "Network", hide_short_help = true)]
         #[serde(rename = "first_port")]

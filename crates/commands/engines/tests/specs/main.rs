@@ -226,7 +226,8 @@ fn without(mut options: Value, keys: &[&str]) -> Value {
 
 /// The task of a `splay submit` command with the flags that the stored one has.
 fn job_task(words: &[String]) -> JobTask {
-    let flags = words[1..].join(" ").replace("--wait --runs runs ", "").replace(" --check-time 2s -- x", "");
+    let flags =
+        words[1..].join(" ").replace("--wait --results runs ", "").replace(" --check-time 2s -- x", "");
     JobTask {
         app: words[0].clone().into(),
         flags: parse::<SubmissionFlags>(&split(&flags)).unwrap(),
@@ -282,7 +283,7 @@ fn a_simulation_that_release_0_6_0_stored_is_read_whole() {
 #[test]
 fn a_job_is_repeated_with_its_own_kind_of_time_limit_and_the_seed_that_it_drew() {
     for flags in
-        ["--for 5s --strict --env A=1 --env B=2 --longitude -7 --latitude 4 --distance 9", "--max-time 5s"]
+        ["--for 5s --strict --env A=1 --env B=2 --longitude -7 --latitude 4 --distance 9", "--strict"]
     {
         let task =
             JobTask { app: "app.lua".into(), flags: parse(&split(flags)).unwrap(), ..JobTask::default() };

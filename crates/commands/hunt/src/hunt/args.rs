@@ -117,7 +117,7 @@ pub struct HuntArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     #[arg(help_heading = "Search")]
     count: Option<u64>,
-    /// A range of seeds, or the released spelling of `--count`.
+    /// A range of seeds.
     #[arg(long, value_name = "FIRST-LAST", conflicts_with = "count", hide = true)]
     seeds: Option<HuntSeeds>,
     /// Stop starting new runs after this much real time, such as 10m.
@@ -166,9 +166,6 @@ pub struct HuntArgs {
     pub jobs: Option<u16>,
     #[command(flatten)]
     pub machines: MachineArgs,
-    /// Ignored; accepted for compatibility. A hunt always simulates every run from its start.
-    #[arg(long, hide = true)]
-    pub from_start: bool,
     /// Print the result as JSON.
     #[arg(long, help_heading = "Output")]
     #[arg(hide_short_help = true)]
@@ -178,10 +175,10 @@ pub struct HuntArgs {
     pub runner: Option<SimSpec>,
 }
 
-/// The value of `--seeds`. Unlike in other commands, a single number has always been a count here.
+/// The value of `--seeds`.
 #[derive(Debug, Clone, Copy)]
 struct HuntSeeds {
-    first: Option<u64>,
+    first: u64,
     count: u64,
 }
 
@@ -189,16 +186,11 @@ impl FromStr for HuntSeeds {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<HuntSeeds, Self::Err> {
-        let error = "a hunt's seeds must be one range, such as 1-20";
+        let error = "a hunt's seeds must be one range, such as 1-20; for a number of runs, use --count";
         let number = |text: &str| text.trim().parse::<u64>().map_err(|_| error);
-        let (first, count) = match text.split_once('-') {
-            None => (None, number(text)?),
-            Some((first, last)) => {
-                let (first, last) = (number(first)?, number(last)?);
-                (Some(first), last.checked_sub(first).ok_or(error)?.saturating_add(1))
-            }
-        };
-        if count == 0 { Err(error) } else { Ok(HuntSeeds { first, count }) }
+        let (first, last) = text.split_once('-').ok_or(error)?;
+        let (first, last) = (number(first)?, number(last)?);
+        Ok(HuntSeeds { first, count: last.checked_sub(first).ok_or(error)?.saturating_add(1) })
     }
 }
 
@@ -207,12 +199,10 @@ impl HuntArgs {
     pub fn resolve_seeds(mut self) -> Result<HuntArgs, Failure> {
         let Some(HuntSeeds { first, count }) = self.seeds.take() else { return Ok(self) };
         self.count = Some(count);
-        if let Some(first) = first {
-            // Without the option, the seed is 1.
-            let given = self.world.common.seed.replace(first);
-            if given.is_some_and(|seed| seed != 1 && seed != first) {
-                return Err(Failure::Usage("a range of --seeds can't be combined with --seed".to_owned()));
-            }
+        // Without the option, the seed is 1.
+        let given = self.world.common.seed.replace(first);
+        if given.is_some_and(|seed| seed != 1 && seed != first) {
+            return Err(Failure::Usage("a range of --seeds can't be combined with --seed".to_owned()));
         }
         Ok(self)
     }

@@ -134,7 +134,6 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     );
     let draft = printing_remarks(|remarks| DraftPlan::new(args, &spec, own, groups, remarks))?;
     warn_of_single_node(&spec);
-    warn_of_numeric_folder(args);
     let first = draft.first_trial();
     let corpus = args.corpus.as_deref().map(|folder| Corpus::open(folder, &first.case)).transpose()?;
     let mut pool = RunnerPool::new(Runners::start(args, &spec, &interrupt)?, &spec, first.settings);
@@ -248,14 +247,6 @@ fn shrink_violation(
         corpus.keep(&smallest)?;
     }
     report.add_violation(failing, smallest, pool, [before, after], runs, control.interrupt)
-}
-
-fn warn_of_numeric_folder(args: &HuntArgs) {
-    if let Some(count) = args.world.results.runs.to_str().and_then(|name| name.parse::<u64>().ok()) {
-        print_status(&format!(
-            "warning: the results go into the folder `{count}`; for {count} runs, use --count {count} or --seeds 1-{count}"
-        ));
-    }
 }
 
 /// `-n` has the default 1, with which no fault of the network has any effect.

@@ -245,7 +245,6 @@ impl<'a> HuntReport<'a> {
             "runs": self.stats.runs,
             "virtual_seconds": rounded_seconds(self.stats.virtual_time),
             // Runs share no prefix, but readers of the file expect the field.
-            "shared_virtual_seconds": 0.0,
             "states": self.stats.states.len(),
             "verdicts": self.stats.verdicts,
             "excused_runs": self.stats.excused,

@@ -53,13 +53,6 @@ impl Ticket {
     /// Oldest first.
     pub fn all() -> Result<Vec<Ticket>, Failure> {
         let mut entries: Vec<_> = fs::read_dir(Ticket::folder()?).into_iter().flatten().flatten().collect();
-        // Releases up to 0.7.0 accepted a relative path.
-        if let Some(state) = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from)
-            && state.is_relative()
-            && !state.as_os_str().is_empty()
-        {
-            entries.extend(fs::read_dir(state.join("splay/detached")).into_iter().flatten().flatten());
-        }
         entries.sort_by_cached_key(|entry| entry.metadata().and_then(|data| data.modified()).ok());
         let read = |entry: &fs::DirEntry| {
             let ticket: Ticket = serde_json::from_slice(&fs::read(entry.path()).ok()?).ok()?;

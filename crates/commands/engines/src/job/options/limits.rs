@@ -7,14 +7,14 @@ use splay_model::Limits;
 use splay_model::quantity::{positive_duration, size, size_limit};
 
 use super::set;
-use super::values::{positive, whole};
+use super::values::whole;
 use crate::input::options::options;
 
 options! {
     #[derive(Debug, Clone, Default, Args)]
     pub struct LimitOptions {
         /// Limit each instance's Lua memory [default: 20MiB].
-        #[arg(long = "memory", value_name = "SIZE", value_parser = size, alias = "max-memory")]
+        #[arg(long = "memory", value_name = "SIZE", value_parser = size)]
         pub max_memory_bytes: Option<u64>,
         /// Limit the total size of each instance's files [default: 64MiB].
         #[arg(long = "max-disk", value_name = "SIZE", value_parser = size_limit, hide_short_help = true)]
@@ -52,9 +52,6 @@ options! {
         /// Kill any thread that runs this long without yielding [default: 10s].
         #[arg(long, value_name = "TIME", value_parser = positive_duration, hide_short_help = true)]
         pub slice: Option<Duration>,
-        /// The released spelling of `--slice`, and its name in the API.
-        #[arg(long, value_name = "MS", value_parser = positive::<u32>, conflicts_with = "slice", hide = true)]
-        pub slice_milliseconds: Option<u32>,
         /// Limit each instance to P thousandths of a CPU core [default: no limit].
         #[arg(long, value_name = "P", value_parser = whole::<u32>, hide_short_help = true)]
         pub cpu_permille: Option<u32>,
@@ -85,7 +82,7 @@ impl LimitOptions {
         set(&mut limits.job_send_bytes_per_second, self.job_send_bytes_per_second);
         set(&mut limits.job_receive_bytes_per_second, self.job_receive_bytes_per_second);
         set(&mut limits.max_sockets, self.max_sockets);
-        set(&mut limits.slice_milliseconds, self.slice.map(milliseconds).or(self.slice_milliseconds));
+        set(&mut limits.slice_milliseconds, self.slice.map(milliseconds));
         set(&mut limits.cpu_permille, self.cpu_permille);
         set(&mut limits.traffic_threads, self.traffic_threads);
         set(&mut limits.max_log_bytes, self.max_log_bytes);
