@@ -37,7 +37,7 @@ fn a_server_that_speaks_first_is_heard() {
         let words = [&["sim", "app.lua", "-n", "2"], &network[..]].concat();
         assert_eq!(Outcome::of(workspace.splay(&words)).lines(), ["200 greetings"], "{words:?}");
     }
-    let hunt = ["hunt", "app.lua", "-n", "2", "--kinds", "delay", "--seeds", "30"];
+    let hunt = ["hunt", "app.lua", "-n", "2", "--kinds", "delay", "--count", "30"];
     Outcome::of(workspace.splay(&hunt)).ended(0);
 }
 
