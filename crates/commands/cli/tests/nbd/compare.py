@@ -82,8 +82,7 @@ def session(command: list[str], source: str, seed: str) -> list[object]:
                         timer.start()
             timer.join()
         if command != ["nbdkit"]:
-            # A generated script can mention names for which 0.6.0 chose LuaJIT.
-            errors = [line for line in (folder / "errors").read_text().splitlines() if "0.6.0 chose LuaJIT" not in line]
+            errors = (folder / "errors").read_text()
             assert not errors, errors
         with serving(command, folder) as (server, disk):
             for block, data in contents.items():

@@ -79,9 +79,9 @@ pub struct NbdArgs {
     /// Write the process ID to this file once clients can connect.
     #[arg(short = 'P', long = "pidfile", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pidfile: Option<PathBuf>,
-    /// Run the script on this interpreter [default: 5.3, unless the script needs SPLAY's libraries or LuaJIT].
-    #[arg(long, value_name = "VERSION", value_parser = ["5.3", "luajit"], hide_short_help = true)]
-    lua: Option<String>,
+    /// Run the script on this interpreter. SPLAY's libraries and `ffi` need `luajit`.
+    #[arg(long, value_name = "VERSION", value_parser = ["5.3", "luajit"], default_value = "5.3")]
+    lua: String,
     /// Stop when the parent process exits.
     #[arg(long, hide_short_help = true)]
     exit_with_parent: bool,
@@ -265,7 +265,7 @@ fn arguments(args: &NbdArgs, server: &ServerAddress) -> Vec<String> {
     ];
     options.extend(flags.iter().filter(|(_, on)| *on).map(|(name, _)| (*name).to_owned()));
     options.extend(args.parallel.map(|count| format!("parallel={count}")));
-    options.extend(args.lua.as_ref().map(|version| format!("lua={version}")));
+    options.push(format!("lua={}", args.lua));
     match args.tls {
         TlsMode::Off => {}
         TlsMode::On => options.push("tls=on".to_owned()),

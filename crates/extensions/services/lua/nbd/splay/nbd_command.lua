@@ -3,7 +3,8 @@
 
 local nbd = require "splay.nbd"
 local events = require "splay.events"
-local dialect = require "splay.nbd_dialect"
+local host53 = require("splay.nbd_core").host53
+local outlines = require "splay.nbd_outline"
 local scripts = require "splay.nbd_script"
 
 local M = {}
@@ -26,33 +27,51 @@ local function status_of(reason)
   return reason:find("^could not parse ") and 4 or 1
 end
 
--- Loads a script on the interpreter that `--lua` names, or else on the one that it needs.
+-- Returns the file that a call loads, if the call names it.
+local function loaded_file(outline, call)
+  local function name_of(node) return node and node.symbol and node.symbol.name end
+  local loader, argument = name_of(call.callee), call.arguments[1]
+  if loader == "pcall" or loader == "xpcall" then
+    loader, argument = name_of(argument), call.arguments[#call.arguments]
+  end
+  if name_of(argument) then argument = argument.symbol[1] end
+  local name = argument and argument.text
+  if loader == "dofile" or loader == "loadfile" then return name end
+  if loader ~= "require" or not name then return nil end
+  -- The script may add any of its strings to `package.path`.
+  local templates = ""
+  for _, text in ipairs(outline.texts) do
+    if text:find "%?.*%.lua" then templates = templates .. text .. ";" end
+  end
+  return host53("find", name, templates)
+end
+
+-- Outlines a script together with the files that it loads, because they share their globals.
+local function outline_with_modules(source, script)
+  local outline, is_added = outlines.new(), { [script] = true }
+  outlines.add(outline, scripts.without_header(source))
+  -- The list grows as files are added.
+  for _, call in ipairs(outline.calls) do
+    local file = loaded_file(outline, call)
+    local module = file and not is_added[file] and scripts.read(file)
+    if module then
+      is_added[file] = true
+      outlines.add(outline, scripts.without_header(module))
+    end
+  end
+  return outline
+end
+
+-- Loads a script on the interpreter that `--lua` names.
 local function load_script(script, parameters, options)
   local source, unreadable = scripts.read(script)
   if not source then give_up(3, unreadable) end
-  local interpreter, plugin, reason
-  local sources = dialect.read(source, script)
-  local why = not options.lua and sources:why_luajit(script)
-  local outline = sources.outline
-  if not why and options.lua ~= "luajit" then
-    interpreter = require "splay.nbd_lua53"
-    plugin, reason = scripts.load(interpreter, source, script, parameters, options.dump, outline)
-    why = not plugin and not options.lua and dialect.why_luajit_after(reason)
-  end
-  if why then complain("running on LuaJIT, not Lua 5.3, because " .. why .. " (see --lua)") end
-  if why or options.lua == "luajit" then
-    -- A failed attempt may have left data in its buffers, which must not overwrite anything later.
-    require("splay.nbd_core").close53()
-    interpreter = require "splay.nbd_luajit"
-    plugin, reason = scripts.load(interpreter, source, script, parameters, options.dump, outline)
-  end
+  local interpreter =
+    options.lua == "luajit" and require "splay.nbd_luajit" or require "splay.nbd_lua53"
+  local outline = outline_with_modules(source, script)
+  local plugin, reason =
+    scripts.load(interpreter, source, script, parameters, options.dump, outline)
   if not plugin then give_up(status_of(reason), reason) end
-  local earlier = not why and not options.lua and require("splay.nbd_earlier").why_luajit(sources)
-  if earlier then
-    complain("note: running on Lua 5.3, but SPLAY 0.6.0 chose LuaJIT, because " .. earlier
-      .. ". To keep reading data that the script stored then, pass --lua luajit; otherwise, pass "
-      .. "--lua 5.3")
-  end
   return plugin, interpreter
 end
 

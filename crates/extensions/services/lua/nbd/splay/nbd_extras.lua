@@ -13,8 +13,8 @@ local FLAGS = { "can_cache", "can_extents", "can_multi_conn", "can_fast_zero" }
 -- The functions that the source assigns to a global or a field.
 local function definitions(symbol)
   local found = {}
-  for _, assignment in ipairs(symbol or {}) do
-    if assignment.value.kind == "function" then found[#found + 1] = assignment.value end
+  for _, value in ipairs(symbol or {}) do
+    if value.kind == "function" then found[#found + 1] = value end
   end
   return found
 end
@@ -28,8 +28,8 @@ local function is_read(outline, name)
   local symbol = outline.globals[name]
   local reads = symbol and symbol.reads or 0
   for _, flag in ipairs(FLAGS) do
-    for _, assignment in ipairs(outline.globals[flag] or {}) do
-      if symbol and assignment.value.symbol == symbol then reads = reads - 1 end
+    for _, value in ipairs(outline.globals[flag] or {}) do
+      if symbol and value.symbol == symbol then reads = reads - 1 end
     end
   end
   return reads > 0
@@ -37,9 +37,9 @@ end
 
 -- Whether a function returns three values, or passes on another function's results.
 local function returns_three(definition, or_call)
-  for _, exit in ipairs(definition.returns) do
-    local last = exit.values[#exit.values]
-    if #exit.values == 3 or or_call and last and last.kind == "call" then return true end
+  for _, values in ipairs(definition.returns) do
+    local last = values[#values]
+    if #values == 3 or or_call and last and last.kind == "call" then return true end
   end
   return false
 end

@@ -7,10 +7,23 @@ local M = { version = "5.3.6", can_wait = false }
 
 local WITHOUT_HANDLE = { config = true, config_complete = true, dump_plugin = true }
 
+local HINT = "\nIf the script needs LuaJIT or SPLAY's libraries, pass --lua luajit."
+
 -- Returns the results of a callback, or raises its error.
 local function results(ok, first, second, third)
-  if not ok then error(second and { message = first, errno = second } or first, 0) end
-  return first, second, third
+  if ok then return first, second, third end
+  if second then error({ message = first, errno = second }, 0) end
+  -- These are Lua's errors for a name or a module that it doesn't have.
+  if type(first) == "string" and (first:find "a nil value" or first:find "module '") then
+    first = first .. HINT
+  end
+  error(first, 0)
+end
+
+-- Any error in the main chunk gets the hint, because that's where scripts check their interpreter.
+local function run()
+  local ok, message = host53("run")
+  if not ok then error(type(message) == "string" and message .. HINT or message, 0) end
 end
 
 local function extents(handle, count, offset)
@@ -46,8 +59,11 @@ local function callback(name) return host53("has_callback", name) and bridge(nam
 ---@return string? reason
 function M.compile(source, name)
   local reason = host53("compile", source, name)
-  if reason then return nil, reason end
-  return { run = function() results(host53("run")) end, global = global, callback = callback }
+  if reason then
+    local is_for_luajit = require("splay.nbd_luajit").compile(source, name)
+    return nil, is_for_luajit and reason .. HINT or reason
+  end
+  return { run = run, global = global, callback = callback }
 end
 
 --- Frees a handle. This stands in for the `close` callback if the script has none.

@@ -18,15 +18,6 @@ local NBDKIT_CALLBACKS = {
   is_rotational = true, dump_plugin = true,
 }
 
---- Every global that the server may call.
----@type string[]
-M.CALLBACKS = {
-  "config", "config_complete", "cache", "extents", "can_cache", "can_extents", "can_multi_conn",
-  "can_fast_zero", "block_size",
-}
-for name in pairs(NBDKIT_CALLBACKS) do table.insert(M.CALLBACKS, name) end
-table.sort(M.CALLBACKS)
-
 -- Splits "key=value" and keeps the order.
 local function pairs_of(parameters)
   local list = {}
@@ -94,7 +85,7 @@ function M.load(interpreter, source, name, parameters, is_dump, outline)
   for callback in pairs(NBDKIT_CALLBACKS) do plugin[callback] = script.callback(callback) end
   if not outline then
     outline = outlines.new()
-    if not outlines.add(outline, source, name) then outline = outlines.new() end
+    if not outlines.add(outline, source) then outline = outlines.new() end
   end
   extras.add(plugin, script, name, outline, interpreter.can_wait)
   -- A script may define a callback later, for example in `open`.

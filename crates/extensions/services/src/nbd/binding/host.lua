@@ -29,18 +29,10 @@ function M.has_callback(name)
   return type(value) == "function"
 end
 
-function M.is_valid(source) return load(source) ~= nil end
-
-function M.has_field(library, name) return G[library][name] ~= nil end
-
--- Returns whether `require` would find a module, and its file if it's written in Lua.
+-- Returns the Lua file that `require` would load, if there is one.
 function M.find(name, more_templates)
-  if package.loaded[name] then return true end
-  local file = package.searchpath(name, more_templates .. package.path)
-  -- One C library may hold a whole family of modules, as `ssl.so` holds `ssl.core`.
-  local library = package.searchpath(name, package.cpath)
-    or package.searchpath(name:match "^[^.]*", package.cpath)
-  return (file or library) ~= nil, file
+  if package.loaded[name] then return nil end
+  return (package.searchpath(name, more_templates .. package.path))
 end
 
 local chunk
@@ -93,9 +85,5 @@ function M.extent(index)
   if one and type(one) ~= "table" then return true end
   if one then return true, one[1] or one.length, one[2] or one.flags, one.hole, one.zero end
 end
-
-table.insert(rawget(package, "searchers"), function()
-  return "\n\tif the module is part of SPLAY or LuaJIT, use `splay nbd --lua luajit`"
-end)
 
 return M

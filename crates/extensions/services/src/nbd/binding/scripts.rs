@@ -17,9 +17,8 @@ use splay_runtime::{native, registry};
 
 use crate::nbd::translate;
 
-pub const FUNCTIONS: [(&CStr, NativeFunction); 7] = [
+pub const FUNCTIONS: [(&CStr, NativeFunction); 6] = [
     (c"host53", host53),
-    (c"close53", close53),
     (c"string53", string53),
     (c"spellings", spellings),
     (c"tokens", tokens),
@@ -86,12 +85,6 @@ native! {
         push_results(stack, &results?)
     }
 
-    /// `close53()` closes the Lua 5.3 state, along with the files that its script has left open.
-    fn close53(cx, _stack) {
-        cx.extension::<Host>().0.take();
-        Ok(Return::Values(0))
-    }
-
     /// `string53(name, ...) -> ...` calls a function of Lua 5.3's string library.
     fn string53(cx, stack) {
         let results = STRING_LIBRARY.with_borrow_mut(|sandbox| {
@@ -123,24 +116,18 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `tokens(source) -> { text ... }, { line ... }`
+    /// `tokens(source) -> { text ... }`
     fn tokens(cx, stack) {
         let source = &*stack.check_bytes(1)?;
-        let (mut line, mut counted) = (1, 0);
-        stack.new_table(0, 0);
         stack.new_table(0, 0);
         for (index, token) in (1..).zip(translate::tokens(source)) {
             if matches!(token.kind, TokenKind::End | TokenKind::Broken) {
                 break;
             }
-            line += memchr::memchr_iter(b'\n', &source[counted..token.start]).count() as i64;
-            counted = token.start;
             stack.push_bytes(&source[token.start..token.end]);
-            stack.raw_set_index(-3, index);
-            stack.push_int(line);
             stack.raw_set_index(-2, index);
         }
-        Ok(Return::Values(2))
+        Ok(Return::Values(1))
     }
 
     /// `translate(source) -> source, whether it uses Lua 5.3's operators`, or nothing if it needs no change.
