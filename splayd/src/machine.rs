@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use etcetera::{BaseStrategy, choose_base_strategy};
 use rustix::fs::{Access, access};
 use splay_drivers::system::addresses;
 
@@ -19,8 +20,7 @@ pub fn default_data_folder() -> PathBuf {
     let system = Path::new(SYSTEM_DATA_FOLDER);
     let nearest = system.ancestors().find(|folder| folder.exists());
     let is_writable = nearest.is_some_and(|folder| access(folder, Access::WRITE_OK).is_ok());
-    let state = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|folder| folder.is_absolute());
-    match state.or_else(|| Some(std::env::home_dir()?.join(".local/state"))) {
+    match choose_base_strategy().ok().and_then(|folders| folders.state_dir()) {
         Some(state) if !is_writable => state.join("splayd").join(host_name()),
         _ => system.to_owned(),
     }

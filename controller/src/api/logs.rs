@@ -40,10 +40,10 @@ pub(super) struct LogQuery {
     download: bool,
 }
 
-/// Parses the query by hand, because parameters can repeat.
+/// Parameters can repeat, which axum's `Query` doesn't allow.
 pub(super) fn parse_query(text: Option<String>) -> ApiResult<LogQuery> {
     let mut query = LogQuery::default();
-    for (name, value) in decode_pairs(text.as_deref().unwrap_or("")) {
+    for (name, value) in form_urlencoded::parse(text.as_deref().unwrap_or("").as_bytes()).into_owned() {
         let wrong = |what: &str| ApiError::bad(format!("query: {name}: `{value}` is not {what}"));
         let time = || {
             let seconds: f64 = value.parse().map_err(|_| wrong("a number of seconds"))?;
@@ -92,32 +92,6 @@ pub(super) fn parse_query(text: Option<String>) -> ApiResult<LogQuery> {
 fn kind(number: u8) -> Option<LineKind> {
     use LineKind::{Debug, Err, Error, Notice, Out, System, Warning};
     [Out, Err, Debug, Notice, Warning, Error, System].get(usize::from(number)).copied()
-}
-
-fn decode_pairs(query: &str) -> Vec<(String, String)> {
-    let decoded = |text: &str| {
-        let mut bytes = Vec::new();
-        let mut rest = text.bytes();
-        while let Some(byte) = rest.next() {
-            match byte {
-                b'+' => bytes.push(b' '),
-                b'%' => {
-                    let digits = [rest.next().unwrap_or(b'0'), rest.next().unwrap_or(b'0')];
-                    let value = std::str::from_utf8(&digits)
-                        .ok()
-                        .and_then(|digits| u8::from_str_radix(digits, 16).ok());
-                    bytes.push(value.unwrap_or(b'%'));
-                }
-                byte => bytes.push(byte),
-            }
-        }
-        String::from_utf8_lossy(&bytes).into_owned()
-    };
-    let pair = |pair: &str| {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        (decoded(name), decoded(value))
-    };
-    query.split('&').filter(|part| !part.is_empty()).map(pair).collect()
 }
 
 pub(super) fn to_log_line(line: OwnedLine) -> LogLine {

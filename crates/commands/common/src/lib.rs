@@ -12,6 +12,7 @@ pub mod shell;
 pub mod shipped;
 pub mod snapshot;
 pub mod temporary;
+pub mod xdg;
 
 #[cfg(test)]
 use splay_lualib as _;

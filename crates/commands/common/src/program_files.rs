@@ -10,6 +10,7 @@ pub use splay_files::paths::folder_of;
 use splay_files::{code, snapshot, uses};
 pub use splay_runtime::requires::module_files;
 use splay_runtime::requires::required;
+use walkdir::WalkDir;
 
 use crate::failure::Failure;
 use crate::shipped;
@@ -106,12 +107,13 @@ pub fn files_below(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
-    let entries = std::fs::read_dir(path).and_then(|entries| entries.collect::<Result<Vec<_>, _>>());
     let mut files = Vec::new();
-    for entry in entries.map_err(|source| Failure::Folder { path: path.to_owned(), source })? {
-        files.extend(files_below(&entry.path())?);
+    for entry in WalkDir::new(path).follow_links(true).sort_by_file_name() {
+        let entry = entry.map_err(|error| Failure::Folder { path: path.to_owned(), source: error.into() })?;
+        if !entry.file_type().is_dir() {
+            files.push(entry.into_path());
+        }
     }
-    files.sort();
     Ok(files)
 }
 

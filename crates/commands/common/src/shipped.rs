@@ -263,7 +263,9 @@ static FOLDER: OnceLock<Result<PathBuf, String>> = OnceLock::new();
 
 fn folder() -> Result<&'static Path, String> {
     let found = FOLDER.get_or_init(|| {
-        let caches = cache(std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from), std::env::home_dir());
+        let caches = crate::xdg::cache_folder()
+            .filter(|folder| folder.is_absolute())
+            .map(|folder| folder.join("splay"));
         let user = rustix::process::getuid().as_raw();
         let temporary = std::env::temp_dir().join(format!("splay-{user}"));
         let mut last = String::new();
@@ -280,13 +282,6 @@ fn folder() -> Result<&'static Path, String> {
         Err(last)
     });
     found.as_deref().map_err(Clone::clone)
-}
-
-/// The cache folder of the command by the XDG rules.
-fn cache(xdg: Option<PathBuf>, home: Option<PathBuf>) -> Option<PathBuf> {
-    let absolute = |path: &PathBuf| path.is_absolute();
-    let folder = xdg.filter(absolute).or_else(|| Some(home.filter(absolute)?.join(".cache")))?;
-    Some(folder.join("splay"))
 }
 
 /// Writes the applications that are missing or changed.
@@ -383,13 +378,5 @@ mod tests {
         for file in FIGURE_FILES.iter() {
             assert_eq!(fs::read(folder.join(file.name)).unwrap(), file.content, "{}", file.name);
         }
-    }
-
-    #[test]
-    fn the_cache_follows_the_rules() {
-        let path = |text: &str| Some(PathBuf::from(text));
-        assert_eq!(cache(path("/x"), path("/srv/a")), path("/x/splay"));
-        assert_eq!(cache(path("relative"), path("/srv/a")), path("/srv/a/.cache/splay"));
-        assert_eq!(cache(None, None), None);
     }
 }

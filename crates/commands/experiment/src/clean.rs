@@ -139,11 +139,10 @@ fn files(store: &Store) -> Result<Vec<PathBuf>, Failure> {
 }
 
 fn size(path: &Path) -> u64 {
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    let of = |entry: fs::DirEntry| match entry.metadata() {
-        Ok(data) if data.is_dir() => size(&entry.path()),
-        Ok(data) => data.len(),
-        Err(_) => 0,
-    };
-    entries.map(of).sum()
+    let entries = walkdir::WalkDir::new(path).min_depth(1).into_iter().flatten();
+    entries
+        .filter_map(|entry| entry.metadata().ok())
+        .filter(|data| !data.is_dir())
+        .map(|data| data.len())
+        .sum()
 }

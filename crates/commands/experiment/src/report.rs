@@ -250,7 +250,7 @@ impl Report<'_> {
 /// The width of the terminal on standard output, or else the variable `COLUMNS`. A script that reads the output gets whole rows.
 fn terminal_width() -> Option<usize> {
     let of_terminal =
-        rustix::termios::tcgetwinsize(std::io::stdout()).ok().map(|size| usize::from(size.ws_col));
+        terminal_size::terminal_size_of(std::io::stdout()).map(|(width, _)| usize::from(width.0));
     let of_variable = std::env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
     of_terminal.into_iter().chain(of_variable).find(|width| *width > 0)
 }

@@ -51,12 +51,6 @@ pub fn folder() -> Option<PathBuf> {
     std::env::var_os(VARIABLE).map(PathBuf::from)
 }
 
-/// The folder for what has to outlive a reboot and a clean-up of caches; `None`: this user has no home.
-pub fn state_home() -> Option<PathBuf> {
-    let named = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    named.or_else(|| Some(std::env::home_dir()?.join(".local/state")))
-}
-
 /// The folder of the command with this ID.
 pub fn folder_in_state(state_home: &Path, id: &str) -> PathBuf {
     state_home.join(format!("splay/results/detached-{id}"))

@@ -53,12 +53,7 @@ fn names_in(folder: &Path) -> Vec<PathBuf> {
 }
 
 fn everything_below(folder: &Path) -> Option<Vec<PathBuf>> {
-    let mut entries = names_in(folder);
-    for next in 0..=MAX_ENTRIES {
-        let Some(entry) = entries.get(next) else { return Some(entries) };
-        if !entry.is_symlink() {
-            entries.extend(names_in(entry));
-        }
-    }
-    None
+    let walk = walkdir::WalkDir::new(folder).min_depth(1).into_iter().flatten();
+    let entries: Vec<PathBuf> = walk.take(MAX_ENTRIES + 1).map(walkdir::DirEntry::into_path).collect();
+    (entries.len() <= MAX_ENTRIES).then_some(entries)
 }

@@ -1,6 +1,7 @@
 //! Paths, queries and forms, parsed as Go does.
 
 use bytes::Bytes;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 
 /// Fields of a query or form, in order.
 #[derive(Debug, Default)]
@@ -83,18 +84,25 @@ pub fn unescape(text: &[u8], query: bool) -> Result<Vec<u8>, String> {
     Ok(out)
 }
 
+/// The characters that Go escapes in a path.
+const ESCAPED_IN_PATHS: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~')
+    .remove(b'$')
+    .remove(b'&')
+    .remove(b'+')
+    .remove(b',')
+    .remove(b'/')
+    .remove(b':')
+    .remove(b';')
+    .remove(b'=')
+    .remove(b'@');
+
 /// Escapes a path for a URL.
 pub fn escape(path: &[u8]) -> String {
-    let mut out = String::with_capacity(path.len());
-    for &byte in path {
-        match byte {
-            byte if byte.is_ascii_alphanumeric() || b"-_.~$&+,/:;=@".contains(&byte) => {
-                out.push(byte as char)
-            }
-            byte => out.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    out
+    percent_encode(path, ESCAPED_IN_PATHS).to_string()
 }
 
 /// Removes empty parts, `.` and `..` from a path. A slash at its end stays.

@@ -53,7 +53,7 @@ fn text_element(Text { text, at, style }: &Text) -> String {
     };
     let turn =
         if style.is_vertical { format!(" transform=\"rotate(270, {x}, {y})\"") } else { String::new() };
-    let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let text = html_escape::encode_text(text);
     let fill = hex(style.colour);
     format!(
         "<text x=\"{x}\" y=\"{y}\" text-anchor=\"{anchor}\" font-size=\"{size}\" fill=\"{fill}\"{turn}>{text}</text>\n"

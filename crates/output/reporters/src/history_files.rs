@@ -6,6 +6,7 @@ use std::fmt::Write as _;
 use std::io::{self, Write};
 use std::time::Duration;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use splay_history::jepsen::{self, KeyHistory};
 use splay_report::event::Event;
 
@@ -46,16 +47,12 @@ impl Write for Bounded {
     }
 }
 
-/// Percent-encodes whatever could mean something in a path. `number` keeps shortened names apart.
+/// Whatever could mean something in a path.
+const ESCAPED_IN_NAMES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b' ');
+
+/// `number` keeps shortened names apart.
 fn file_stem(history: &str, number: usize) -> String {
-    let mut name = String::new();
-    for byte in history.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_ ".contains(&byte) {
-            name.push(byte.into());
-        } else {
-            write!(name, "%{byte:02X}").expect("to a string");
-        }
-    }
+    let mut name = utf8_percent_encode(history, ESCAPED_IN_NAMES).to_string();
     if name.is_empty() || name.len() > MAX_NAME_BYTES {
         name.truncate(MAX_NAME_BYTES);
         write!(name, "~{number}").expect("to a string");

@@ -1,9 +1,9 @@
 //! Puts data, style and modules into one HTML file. The modules stay as they are: an import map leads from their names to
 //! their sources.
 
-use std::fmt::Write;
 use std::path::Path;
 
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde_json::{Map, json};
 use splay_reporters::results::WriteError;
 
@@ -66,15 +66,9 @@ fn import_map() -> String {
 
 /// The address has the source itself. Its last line names it in a browser's error messages.
 fn data_url(name: &str, source: &str) -> String {
-    let mut url = "data:text/javascript;charset=utf-8,".to_owned();
-    for byte in format!("{source}//# sourceURL={name}.js").bytes() {
-        if byte.is_ascii_control() || !byte.is_ascii() || b"%#?<".contains(&byte) {
-            write!(url, "%{byte:02X}").expect("a string takes all text");
-        } else {
-            url.push(byte.into());
-        }
-    }
-    url
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%').add(b'#').add(b'?').add(b'<');
+    let source = format!("{source}//# sourceURL={name}.js");
+    format!("data:text/javascript;charset=utf-8,{}", utf8_percent_encode(&source, ESCAPED))
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use splay_common::failure::Failure;
 use splay_common::shipped::{all, find, similar_names};
 
 use super::new::write_new;
+use crate::testbed::table::two_columns;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -77,15 +78,14 @@ pub fn execute(args: AppsArgs) -> Result<ExitCode, Failure> {
 }
 
 fn list() -> String {
-    let width = all().iter().map(|application| application.name.len()).max().unwrap_or_default();
-    let mut text = String::new();
+    let mut rows = Vec::new();
     for application in all() {
-        writeln!(text, "{:width$}  {}", application.name, application.summary()).expect("to a string");
+        rows.push((application.name.to_owned(), application.summary().to_string()));
         if let Some(paper) = application.paper() {
-            writeln!(text, "{:width$}  {paper}", "").expect("to a string");
+            rows.push((String::new(), paper.to_string()));
         }
     }
-    text
+    two_columns("", rows)
 }
 
 fn show(name: &str) -> Result<String, Failure> {
@@ -113,8 +113,7 @@ fn show(name: &str) -> Result<String, Failure> {
     let figures: Vec<_> = application.figures().collect();
     if !figures.is_empty() {
         text += "\nFigures: splay experiment run NAME\n";
-        let width = figures.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
-        figures.iter().for_each(|(name, about)| text += &format!("  {name:width$}  {about}\n"));
+        text += &two_columns("  ", figures.iter().map(|(name, about)| (name.to_string(), about.to_string())));
     }
     Ok(text)
 }

@@ -18,6 +18,8 @@ use splay_reference::catalogue::{GLOBALS, Named, catalogue, entries, full_name, 
 use splay_reference::generate::{File, examples, pages, sections, signature, stubs};
 use strsim::osa_distance;
 
+use crate::testbed::table::two_columns;
+
 const EXAMPLES: &str = "\
 Examples:
   splay doc                   list all modules
@@ -148,20 +150,9 @@ fn listing(catalogue: &[Named]) -> String {
     let mut text = String::new();
     for (title, modules) in sections(catalogue) {
         let rows = modules.iter().map(|(name, module)| ((*name).to_owned(), module.about.summary()));
-        writeln!(text, "{title}:\n{}", columns(rows.collect())).expect("to a string");
+        writeln!(text, "{title}:\n{}", two_columns("  ", rows)).expect("to a string");
     }
     text.push_str("Look up a module or function by name, as in `splay doc events.wait`.\nFor fault and churn scripts, see `splay doc faults`.\n");
-    text
-}
-
-/// Formats two columns; the first is as wide as its widest cell.
-fn columns(rows: Vec<(String, String)>) -> String {
-    let width = rows.iter().map(|(left, _)| left.chars().count()).max().unwrap_or(0);
-    let mut text = String::new();
-    for (left, right) in rows {
-        text.push_str(format!("  {left:width$}  {right}").trim_end());
-        text.push('\n');
-    }
     text
 }
 
@@ -221,7 +212,7 @@ fn fields(catalogue: &[Named], name: &str) -> Vec<String> {
                     let mut text = format!("{}.{}   (objects of {module_name})\n\n", class.name, field.name);
                     prose(&mut text, std::slice::from_ref(&field.text));
                     let value = Value { kind: field.kind, ..Value::default() };
-                    write!(text, "\nType\n{}", columns(vec![row(&value)])).expect("to a string");
+                    write!(text, "\nType\n{}", two_columns("  ", [row(&value)])).expect("to a string");
                     append_details(&mut text, &kind.about);
                     text
                 }));
@@ -237,8 +228,9 @@ fn module_text(name: &str, module: &Module) -> String {
     append_details(&mut text, &module.about);
     if !module.entries.is_empty() {
         text.push('\n');
-        text.push_str(&columns(
-            module.entries.iter().map(|entry| (signature(&entry.name, entry), entry.summary())).collect(),
+        text.push_str(&two_columns(
+            "  ",
+            module.entries.iter().map(|entry| (signature(&entry.name, entry), entry.summary())),
         ));
     }
     // A type without descriptions of its fields is internal.
@@ -252,7 +244,7 @@ fn classes(module: &Module) -> impl Iterator<Item = &Class> {
 }
 
 fn class_text(class: &Class) -> String {
-    format!("\nFields of {}\n{}", class.name, columns(class.fields.iter().map(row).collect()))
+    format!("\nFields of {}\n{}", class.name, two_columns("  ", class.fields.iter().map(row)))
 }
 
 fn entry_text(name: &str, module: &Module, entry: &Entry) -> String {
@@ -276,13 +268,13 @@ fn entry_text(name: &str, module: &Module, entry: &Entry) -> String {
         .collect();
     if !fields.is_empty() {
         let rows = fields.iter().map(|field| (signature(&field.name, field), field.summary()));
-        write!(text, "\nFields\n{}", columns(rows.collect())).expect("to a string");
+        write!(text, "\nFields\n{}", two_columns("  ", rows)).expect("to a string");
     }
     let kind = entry.kind.iter().filter(|_| !entry.is_function());
     let kind: Vec<Value> = kind.map(|kind| Value { kind: kind.clone(), ..Value::default() }).collect();
     for (title, values) in [("Type", &kind), ("Parameters", &entry.params), ("Returns", &entry.returns)] {
         if !values.is_empty() {
-            write!(text, "\n{title}\n{}", columns(values.iter().map(row).collect())).expect("to a string");
+            write!(text, "\n{title}\n{}", two_columns("  ", values.iter().map(row))).expect("to a string");
         }
     }
     let is_parameter = |class: &&Class| {

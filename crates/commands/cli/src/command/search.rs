@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use splay_common::failure::Failure;
+use walkdir::{DirEntry, WalkDir};
 
 /// Returns the given files, and from the given folders the files whose names end in `suffix`, in a fixed
 /// order. Without any, searches the current folder.
@@ -20,18 +21,14 @@ pub fn find(given: &[PathBuf], suffix: &str) -> Result<Vec<PathBuf>, Failure> {
 /// Searches a folder recursively. Skips hidden folders, results of runs and symbolic links.
 fn search(folder: &Path, suffix: &str, files: &mut Vec<PathBuf>) -> Result<(), Failure> {
     let shown = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
-    let unreadable = |source| Failure::Folder { path: shown.to_owned(), source };
-    let mut entries =
-        std::fs::read_dir(shown).and_then(Iterator::collect::<Result<Vec<_>, _>>).map_err(unreadable)?;
-    entries.sort_by_key(|entry| entry.file_name());
-    for entry in entries {
-        let name = entry.file_name();
-        let name = name.to_string_lossy();
-        let kind = entry.file_type().map_err(unreadable)?;
-        if kind.is_file() && name.ends_with(suffix) {
-            files.push(folder.join(entry.file_name()));
-        } else if kind.is_dir() && !name.starts_with('.') && name != "runs" {
-            search(&folder.join(entry.file_name()), suffix, files)?;
+    let is_skipped =
+        |entry: &DirEntry| entry.file_type().is_dir() && (entry.is_hidden() || entry.file_name() == "runs");
+    let walk = WalkDir::new(shown).sort_by_file_name().into_iter();
+    for entry in walk.filter_entry(|entry| entry.depth() == 0 || !is_skipped(entry)) {
+        let entry =
+            entry.map_err(|error| Failure::Folder { path: shown.to_owned(), source: error.into() })?;
+        if entry.file_type().is_file() && entry.file_name().to_string_lossy().ends_with(suffix) {
+            files.push(folder.join(entry.relative_path()));
         }
     }
     Ok(())

@@ -45,13 +45,8 @@ pub struct Sessions {
 
 /// The path of the file.
 pub fn path() -> Result<PathBuf, Failure> {
-    let folder = match (std::env::var_os("XDG_CONFIG_HOME"), std::env::var_os("HOME")) {
-        (Some(folder), _) if Path::new(&folder).is_absolute() => PathBuf::from(folder),
-        (_, Some(home)) if !home.is_empty() => PathBuf::from(home).join(".config"),
-        _ => {
-            let message = "neither XDG_CONFIG_HOME nor HOME is set, so there's nowhere to store sessions";
-            return Err(Failure::Usage(message.to_owned()));
-        }
+    let Some(folder) = splay_common::xdg::config_folder() else {
+        return Err(Failure::Usage("HOME isn't set, so there's nowhere to store sessions".to_owned()));
     };
     Ok(folder.join("splay/controllers.json"))
 }

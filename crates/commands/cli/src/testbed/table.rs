@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use comfy_table::{CellAlignment, presets};
+
 /// A table whose columns are as wide as their cells.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
@@ -27,29 +29,34 @@ impl Table {
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = |heading: &&'static str| heading.trim_start_matches('>').to_owned();
-        let heading: Vec<String> = self.heading.iter().map(name).collect();
-        let width = |column: usize| {
-            let cells = self.rows.iter().map(|row| &row[column]);
-            cells.chain([&heading[column]]).map(|cell| cell.chars().count()).max().unwrap_or(0)
-        };
-        let widths: Vec<usize> = (0..heading.len()).map(width).collect();
-        for row in std::iter::once(&heading).chain(&self.rows) {
-            let mut line = String::new();
-            for (column, cell) in row.iter().enumerate() {
-                // A control character in a name must not reach the terminal.
-                let cell: String = cell.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
-                let width = widths[column];
-                if self.heading[column].starts_with('>') {
-                    line.push_str(&format!("{cell:>width$}  "))
-                } else {
-                    line.push_str(&format!("{cell:<width$}  "))
-                }
+        let heading = self.heading.iter().map(|heading| heading.trim_start_matches('>').to_owned());
+        let mut table = borderless(std::iter::once(heading.collect()).chain(self.rows.iter().cloned()));
+        for (column, heading) in table.column_iter_mut().zip(&self.heading) {
+            if heading.starts_with('>') {
+                column.set_cell_alignment(CellAlignment::Right);
             }
-            writeln!(f, "{}", line.trim_end())?;
         }
-        Ok(())
+        writeln!(f, "{}", table.trim_fmt())
     }
+}
+
+/// Formats two columns without a heading, and starts each line with `indent`.
+pub fn two_columns(indent: &str, rows: impl IntoIterator<Item = (String, String)>) -> String {
+    let table = borderless(rows.into_iter().map(|(left, right)| vec![left, right]));
+    table.lines().map(|line| format!("{indent}{}\n", line.trim_end())).collect()
+}
+
+fn borderless(rows: impl Iterator<Item = Vec<String>>) -> comfy_table::Table {
+    let mut table = comfy_table::Table::new();
+    table.load_style(presets::NOTHING);
+    for row in rows {
+        // A control character in a name must not reach the terminal.
+        table.add_row(row.iter().map(|cell| cell.replace(char::is_control, " ")));
+    }
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
+    }
+    table
 }
 
 #[cfg(test)]
@@ -62,5 +69,11 @@ mod tests {
         table.row(["a\x1b[1m".into(), "10".into()]);
         table.row(["longer name".into(), "3".into()]);
         assert_eq!(table.to_string(), "NAME         SIZE\na [1m          10\nlonger name     3\n");
+    }
+
+    #[test]
+    fn wide_characters_line_up() {
+        let rows = [("東京", "1"), ("Bern", "2"), ("", "3")].map(|(left, right)| (left.into(), right.into()));
+        assert_eq!(two_columns(" ", rows), " 東京  1\n Bern  2\n       3\n");
     }
 }

@@ -118,10 +118,7 @@ fn parse_range(name: &str) -> Option<RangeInclusive<u16>> {
 fn reservations_folder() -> PathBuf {
     let user = rustix::process::getuid().as_raw();
     let network = network_namespace();
-    match std::env::var_os("XDG_RUNTIME_DIR")
-        .map(PathBuf::from)
-        .filter(|path| path.is_absolute() && path.is_dir())
-    {
+    match splay_common::xdg::runtime_folder() {
         Some(folder) => folder.join(format!("splay-ports-{network}")),
         None => std::env::temp_dir().join(format!("splay-ports-{user}-{network}")),
     }

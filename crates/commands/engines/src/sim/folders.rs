@@ -150,10 +150,14 @@ pub(super) fn copy_result(path: &Path, file_use: &FileUse) -> io::Result<()> {
 }
 
 fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir(to)?;
-    fs::read_dir(from)?.try_for_each(|entry| {
+    for entry in walkdir::WalkDir::new(from) {
         let entry = entry?;
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
-        if entry.file_type()?.is_dir() { copy_folder(&from, &to) } else { fs::copy(from, to).map(drop) }
-    })
+        let copy = to.join(entry.relative_path());
+        if entry.file_type().is_dir() {
+            fs::create_dir(copy)?;
+        } else {
+            fs::copy(entry.path(), copy)?;
+        }
+    }
+    Ok(())
 }

@@ -98,7 +98,7 @@ fn what(entry: &Entry, name: fn(SocketAddr) -> String) -> String {
             };
             sent(which, rest, name)
         }
-        Some(EntryKind::Random) => format!("random   {}", hex(bytes)),
+        Some(EntryKind::Random) => format!("random   {}", hex::encode(bytes)),
         Some(EntryKind::Name) => format!("asks for the address of {}", String::from_utf8_lossy(bytes)),
         Some(EntryKind::Fault) => format!("fault    {}", first_line(bytes)),
         Some(EntryKind::Sample) => {
@@ -107,7 +107,7 @@ fn what(entry: &Entry, name: fn(SocketAddr) -> String) -> String {
             let (name, key) = text.split_once('\0').unwrap_or((&text, ""));
             format!("measured {name} {} {key}", f64::from_le_bytes(*value)).trim_end().to_owned()
         }
-        Some(EntryKind::Drawn) => format!("different results from math.random ({})", hex(bytes)),
+        Some(EntryKind::Drawn) => format!("different results from math.random ({})", hex::encode(bytes)),
         Some(EntryKind::State) => format!("state    {}", String::from_utf8_lossy(bytes)),
         Some(EntryKind::Packet) | None => format!("kind {} ({} bytes)", entry.kind, bytes.len()),
     }
@@ -123,10 +123,6 @@ fn sent(what: &str, bytes: &[u8], name: fn(SocketAddr) -> String) -> String {
     let show = |address: Option<SocketAddr>| address.map_or("?".to_owned(), name);
     let payload = if payload.is_empty() { String::new() } else { format!(" {}", whole_payload(payload)) };
     format!("{what} {} > {}{payload}", show(from), show(to))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

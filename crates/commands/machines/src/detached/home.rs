@@ -8,11 +8,12 @@ use std::time::Duration;
 use std::{fs, io};
 
 use rustix::fs::{Access, access, statvfs};
+use splay_common::xdg;
 use splay_drivers::system::file_system::FileSystem;
 use splay_model::quantity::size_text;
 
 use crate::detached_plan::names::{BIN, SPLAY};
-use crate::detached_plan::{Plan, Reach, folder_in_state, state_home};
+use crate::detached_plan::{Plan, Reach, folder_in_state};
 
 /// With less room than this, a command would soon fail to save its results.
 const MIN_FREE_BYTES: u64 = 16 << 20;
@@ -54,7 +55,7 @@ pub fn create(plan: &Plan, programs: &Programs<'_>) -> io::Result<Home> {
 }
 
 fn create_in_state(id: &str) -> Result<PathBuf, String> {
-    let state = state_home().filter(|path| path.is_absolute()).ok_or("there's no home folder")?;
+    let state = xdg::state_folder().filter(|path| path.is_absolute()).ok_or("there's no home folder")?;
     let folder = folder_in_state(&state, id);
     fs::create_dir_all(&folder).map_err(|error| format!("{} can't be written: {error}", state.display()))?;
     let free = statvfs(&folder).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));

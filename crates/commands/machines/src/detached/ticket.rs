@@ -4,12 +4,11 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 use std::{fs, io};
 
-use serde::{Deserialize, Serialize};
-use splay_common::failure::Failure;
-
-use crate::detached_plan::state_home;
 use crate::providers::batch::BatchJob;
 use crate::providers::kubernetes::ResultsVolume;
+use serde::{Deserialize, Serialize};
+use splay_common::failure::Failure;
+use splay_common::xdg;
 
 #[derive(Serialize, Deserialize)]
 pub struct Ticket {
@@ -39,7 +38,7 @@ pub struct Ticket {
 
 impl Ticket {
     pub fn folder() -> Result<PathBuf, Failure> {
-        let path = state_home().unwrap_or_else(|| ".local/state".into()).join("splay/detached");
+        let path = xdg::state_folder().unwrap_or_else(|| ".local/state".into()).join("splay/detached");
         fs::create_dir_all(&path).map_err(|source| Failure::Write { path: path.clone(), source })?;
         Ok(path)
     }

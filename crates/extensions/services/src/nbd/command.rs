@@ -1,8 +1,9 @@
 //! `splay nbd`: an NBD server whose disk is a Lua script, compatible with `nbdkit lua`.
 
 use std::cell::Cell;
-use std::fs;
+use std::fs::{self, Permissions};
 use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
@@ -10,9 +11,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
 use clap::{Args, ValueEnum, ValueHint};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode, OutputStream};
 use splay_runtime::program::Program;
 use splay_runtime::standalone::{ProgramOutput, Stopper, run_service};
+use tempfile::TempDir;
 
 use crate::tls_options::ServerCertificates;
 use crate::{Failure, STATUS_BROKEN, print_status};
@@ -128,8 +131,8 @@ const READY_PREFIX: &[u8] = b"\0ready ";
 struct ServerAddress {
     /// Absolute path of the Unix socket.
     path: Option<PathBuf>,
-    /// Temporary folder of the socket.
-    folder: Option<PathBuf>,
+    /// Temporary folder of the socket. Dropping it also removes files that the command of `--run` left there.
+    _folder: Option<TempDir>,
     port: u16,
 }
 
@@ -142,15 +145,15 @@ impl ServerAddress {
         };
         let port = args.port.unwrap_or(DEFAULT_PORT);
         match unix {
-            None => Ok(ServerAddress { path: None, folder: None, port }),
+            None => Ok(ServerAddress { path: None, _folder: None, port }),
             Some("-") => {
                 let folder = new_folder()?;
-                Ok(ServerAddress { path: Some(folder.join("socket")), folder: Some(folder), port: 0 })
+                Ok(ServerAddress { path: Some(folder.path().join("socket")), _folder: Some(folder), port: 0 })
             }
             Some(path) => {
                 let path = std::path::absolute(path)
                     .map_err(|_| Failure::Usage("-U: an empty name is none of a socket".to_owned()))?;
-                Ok(ServerAddress { path: Some(path), folder: None, port: 0 })
+                Ok(ServerAddress { path: Some(path), _folder: None, port: 0 })
             }
         }
     }
@@ -205,43 +208,23 @@ impl ServerAddress {
             ("exportname", args.export.clone()),
         ]
         .iter()
-        .map(|(name, value)| format!("{name}='{}'\n", value.replace('\'', "'\\''")))
+        .map(|(name, value)| format!("{name}={}\n", shlex::try_quote(value).expect("arguments have no NUL")))
         .collect()
-    }
-}
-
-impl Drop for ServerAddress {
-    fn drop(&mut self) {
-        if let Some(folder) = &self.folder {
-            // Also removes files that the command of --run left there.
-            let _ = fs::remove_dir_all(folder);
-        }
     }
 }
 
 /// Creates a folder that only this user can enter.
-fn new_folder() -> Result<PathBuf, Failure> {
-    use std::os::unix::fs::DirBuilderExt;
-    let failed = |path: &Path| {
-        let path = path.to_owned();
-        move |source| Failure::Write { path, source }
-    };
-    for attempt in 0.. {
-        let path = std::env::temp_dir().join(format!("splay-nbd-{}-{attempt}", std::process::id()));
-        match fs::DirBuilder::new().mode(0o700).create(&path) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && attempt < 100 => {}
-            made => return made.map(|()| path.clone()).map_err(failed(&path)),
-        }
-    }
-    unreachable!("the hundredth attempt returns")
+fn new_folder() -> Result<TempDir, Failure> {
+    let folder =
+        tempfile::Builder::new().prefix("splay-nbd-").permissions(Permissions::from_mode(0o700)).tempdir();
+    folder.map_err(|source| Failure::Write { path: std::env::temp_dir(), source })
 }
 
 /// Escapes a part of a URI.
 fn escaped(text: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte);
-    text.bytes()
-        .map(|byte| if plain(byte) { char::from(byte).to_string() } else { format!("%{byte:02X}") })
-        .collect()
+    const ESCAPED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// The script and its parameters. nbdkit's users write `lua` before the script, or `script=` in front.
@@ -451,7 +434,7 @@ mod tests {
         let args = parsed(&["-U", "/x/it's", "--tls", "require", "disk.lua"]);
         let server = ServerAddress::choose(&args).unwrap();
         assert_eq!(server.uri(&args, 0), "nbds+unix:///?socket=/x/it%27s");
-        assert!(server.variables(&args, 0).contains("unixsocket='/x/it'\\''s'\n"));
+        assert!(server.variables(&args, 0).contains("unixsocket=\"/x/it's\"\n"));
         assert!(server.variables(&args, 0).contains("port=''\n"));
     }
 
@@ -459,7 +442,7 @@ mod tests {
     fn a_command_gets_a_socket_of_its_own() {
         let args = parsed(&["disk.lua", "--run", "true"]);
         let server = ServerAddress::choose(&args).unwrap();
-        let folder = server.folder.clone().unwrap();
+        let folder = server.path.as_ref().unwrap().parent().unwrap().to_owned();
         assert!(folder.is_dir());
         drop(server);
         assert!(!folder.exists());

@@ -91,9 +91,16 @@ pub struct Folder {
 
 impl Folder {
     pub fn make(keep: Option<&PathBuf>) -> Result<Folder, Failure> {
-        use std::os::unix::fs::DirBuilderExt as _;
-        let temporary = || std::env::temp_dir().join(format!("splay-up-{:08x}", rand::random::<u32>()));
-        let path = keep.cloned().unwrap_or_else(temporary);
+        use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
+        let temporary = || {
+            let made = tempfile::Builder::new()
+                .prefix("splay-up-")
+                .permissions(std::fs::Permissions::from_mode(0o700))
+                .tempdir();
+            made.map(tempfile::TempDir::keep)
+                .map_err(|source| Failure::Write { path: std::env::temp_dir(), source })
+        };
+        let path = keep.cloned().map_or_else(temporary, Ok)?;
         // The folder contains keys and tokens.
         let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
         let path =

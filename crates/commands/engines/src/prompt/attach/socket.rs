@@ -10,6 +10,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
 use splay_common::failure::Failure;
+use splay_common::xdg;
 
 const SOCKET: &str = "attach.sock";
 
@@ -46,13 +47,12 @@ impl RunSocket {
     }
 
     fn in_temporary_folder(results: &Path) -> Result<RunSocket, Failure> {
-        let runtime = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
-        let root =
-            runtime.filter(|path| path.is_absolute() && path.is_dir()).unwrap_or_else(std::env::temp_dir);
-        // `create` fails if the folder exists, so that no folder of another user is used.
-        let folder = root.join(format!("splay-{:016x}", rand::random::<u64>()));
-        let made = DirBuilder::new().mode(0o700).create(&folder);
-        made.map_err(|source| Failure::Write { path: folder.clone(), source })?;
+        let root = xdg::runtime_folder().unwrap_or_else(std::env::temp_dir);
+        let made = tempfile::Builder::new()
+            .prefix("splay-")
+            .permissions(Permissions::from_mode(0o700))
+            .tempdir_in(&root);
+        let folder = made.map_err(|source| Failure::Write { path: root, source })?.keep();
         let (socket, pointer) = (folder.join(SOCKET), results.join(POINTER));
         let run_socket = RunSocket { socket, pointer: Some(pointer.clone()), folder: Some(folder) };
         fs::write(&pointer, run_socket.socket.as_os_str().as_bytes())
