@@ -230,7 +230,7 @@ impl Config {
     /// Reads a configuration file.
     pub fn load(path: &Path) -> Result<Config, ConfigError> {
         let bytes = std::fs::read(path).map_err(|error| ConfigError::Read(path.to_owned(), error))?;
-        let text = splay_import::text::decode_unicode(bytes)
+        let text = splay_import::text::decode(&bytes)
             .map_err(|message| ConfigError::Parse(path.to_owned(), message))?;
         let parse = |error: toml::de::Error| {
             let line = error.span().map(|span| text[..span.start.min(text.len())].matches('\n').count() + 1);

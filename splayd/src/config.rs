@@ -290,8 +290,11 @@ impl Config {
     pub fn load(options: &ConfigOptions) -> Result<Config, ConfigError> {
         let path = options.config.clone().unwrap_or_else(|| PathBuf::from(DEFAULT_FILE));
         let text = match std::fs::read(&path) {
-            Ok(bytes) => splay_import::text::decode_unicode(bytes)
-                .map_err(|message| ConfigError::Syntax { path: path.clone(), line: 1, message })?,
+            Ok(bytes) => splay_import::text::decode(&bytes).map_err(|message| ConfigError::Syntax {
+                path: path.clone(),
+                line: 1,
+                message,
+            })?,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound && options.config.is_none() => {
                 String::new()
             }

@@ -107,7 +107,9 @@ impl JobContext {
 
 impl JobSetup {
     fn read_file(&self, name: &str) -> Result<String, String> {
-        std::fs::read_to_string(self.files.join(name)).map_err(|error| format!("read `{name}`: {error}"))
+        let bytes =
+            std::fs::read(self.files.join(name)).map_err(|error| format!("read `{name}`: {error}"))?;
+        splay_import::text::decode(&bytes).map_err(|problem| format!("`{name}` {problem}"))
     }
 }
 
@@ -342,7 +344,7 @@ type Placement = (Arc<Topology>, Vec<u32>);
 fn place_nodes(setup: &JobSetup, nodes: &JobNodes, seed: Seed) -> Result<Option<Placement>, String> {
     let Some(order) = &setup.topology else { return Ok(None) };
     let wrong = |error: &dyn std::fmt::Display| format!("topology `{}`: {error}", order.path);
-    let text = std::fs::read_to_string(setup.files.join(&order.path)).map_err(|error| wrong(&error))?;
+    let text = setup.read_file(&order.path)?;
     // A stored job can have the user's own file, in any format.
     let topology = splay_import::topology::parse(&text).map_err(|error| wrong(&error))?;
     let shuffled = (order.shuffled == 1).then_some(seed);

@@ -203,7 +203,9 @@ fn check(instances: Option<NonZeroU32>, json: bool, options: &ConfigOptions) -> 
 fn read_token(text: &str) -> anyhow::Result<JoinToken> {
     Ok(match text.strip_prefix('@') {
         Some(path) => {
-            std::fs::read_to_string(path).with_context(|| format!("join token `{path}`"))?.parse()?
+            let context = || format!("join token `{path}`");
+            let bytes = std::fs::read(path).with_context(context)?;
+            splay_import::text::decode(&bytes).map_err(anyhow::Error::msg).with_context(context)?.parse()?
         }
         None => text.parse()?,
     })

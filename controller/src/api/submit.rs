@@ -11,6 +11,7 @@ use axum::http::header::{CONTENT_TYPE, USER_AGENT};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest as _, Sha256};
+use splay_import::text::decode_lossy;
 use splay_model::churn::ChurnSchedule;
 use splay_model::groups::Groups;
 use splay_model::quantity::{size_and_limit_text, size_text};
@@ -239,7 +240,11 @@ async fn build_spec(
 ) -> ApiResult<JobSpec> {
     let mut submission = submit.submission;
     check_submission(&submission).map_err(ApiError::bad)?;
-    let faults = submission.faults.as_deref().map(TestbedFaults::parse).transpose();
+    let faults = submission
+        .faults
+        .as_ref()
+        .map(|text| TestbedFaults::parse(&decode_lossy(text.as_bytes())))
+        .transpose();
     let faults = faults.map_err(|error| ApiError::bad(format!("submission.faults: {error}")))?;
     let total: usize = files.iter().map(|(_, data)| data.len()).sum();
     check_size(files.len(), total, app.config.upload_bytes)
@@ -316,8 +321,8 @@ fn parsed_topology(submission: &Submission) -> Result<Option<String>, String> {
     let environment = &submission.environment;
     Groups::of_environment(environment, submission.instances).with_access(environment)?;
     let Some(text) = &submission.topology else { return Ok(None) };
-    let topology =
-        splay_import::topology::parse(text).map_err(|error| format!("submission.topology: {error}"))?;
+    let topology = splay_import::topology::parse(&decode_lossy(text.as_bytes()))
+        .map_err(|error| format!("submission.topology: {error}"))?;
     submission.emulation.pins.check(topology.sites())?;
     Ok(Some(topology.to_text()))
 }

@@ -15,6 +15,7 @@ mod departures;
 mod descriptors;
 mod doc;
 mod documents;
+mod encodings;
 mod endings;
 mod error_names;
 mod etcd;

@@ -365,7 +365,7 @@ fn with_source(message: &str) -> Option<String> {
         Some((&message[..at], number))
     })?;
     let bytes = std::fs::read(path).ok()?;
-    let source = String::from_utf8_lossy(&bytes);
+    let source = splay_import::text::decode_lossy(&bytes);
     let line = source.split('\n').nth(number.checked_sub(1)?)?;
     let hint =
         syntax_hint(message, &source, number).map_or(String::new(), |hint| format!("\n  hint: {hint}"));

@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use splay_common::failure::Failure;
-use splay_engines::input::churn::read_toml_file;
+use splay_engines::input::churn;
 use splay_engines::sim::args::Seeds;
 use toml::de::{DeTable, DeValue};
 
@@ -53,7 +53,7 @@ pub struct Experiment {
 
 impl Experiment {
     pub fn load(path: &Path, variant: Variant) -> Result<Experiment, Failure> {
-        Experiment::parse(path, &read_toml_file(path)?, variant)
+        Experiment::parse(path, &churn::read(path)?, variant)
     }
 
     fn parse(path: &Path, text: &str, variant: Variant) -> Result<Experiment, Failure> {

@@ -188,7 +188,7 @@ struct Parsed {
 impl Source {
     /// Parses a source. `name` is its path, and appears in no message.
     pub fn read(name: &str, bytes: &[u8]) -> Source {
-        let text = text_of(bytes);
+        let text = splay_import::text::decode_lossy(bytes).into_owned();
         let nbdkit = host::is_nbdkit(&text);
         let plain = if nbdkit { host::as_lua51(&text) } else { Cow::Borrowed(&*text) };
         let program = if nbdkit {
@@ -291,22 +291,6 @@ impl Source {
         });
         Findings { found, unverified }
     }
-}
-
-/// Decodes text so that lines and columns match the bytes as a terminal shows them.
-fn text_of(bytes: &[u8]) -> String {
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-    if (bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]))
-        && let Ok(text) = splay_import::text::decode(bytes.to_vec())
-    {
-        return text;
-    }
-    let mut text = String::with_capacity(bytes.len());
-    for piece in bytes.utf8_chunks() {
-        text.push_str(piece.valid());
-        text.extend(piece.invalid().iter().map(|_| char::REPLACEMENT_CHARACTER));
-    }
-    text
 }
 
 /// Converts a syntax error. LuaJIT reports the line and the text near the error, but no column; it is known

@@ -73,6 +73,6 @@ fn error(event: &syntax::Event, problem: impl ToString) -> ReadError {
 }
 
 /// Reads a history in JSON or EDN, whichever it is.
-pub fn read(bytes: &[u8], options: &ReadOptions) -> Result<HistoryFile, ReadError> {
-    assemble::assemble(&syntax::events(bytes)?, options)
+pub fn read(text: &str, options: &ReadOptions) -> Result<HistoryFile, ReadError> {
+    assemble::assemble(&syntax::events(text)?, options)
 }

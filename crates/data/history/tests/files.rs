@@ -7,7 +7,7 @@ use super::random::{Plan, falsify, history, honest};
 use super::{Random, is_fine, value};
 
 pub fn verdict_with(text: &str, options: &ReadOptions) -> Result<(Model, usize, bool), String> {
-    let history = read(text.as_bytes(), options).map_err(|error| error.to_string())?.history;
+    let history = read(text, options).map_err(|error| error.to_string())?.history;
     Ok((history.model(), history.operations().count(), is_fine(&history)))
 }
 
@@ -137,7 +137,6 @@ fn an_error_names_its_line() {
         assert!(error.starts_with(expected), "{error} instead of {expected}");
     }
     assert_eq!(verdict(&edn(&[["write", "7N", "7"], ["read", "nil", "7"]])), Ok((Model::Register, 2, true)));
-    assert_eq!(read(b"\n\xff", &ReadOptions::default()).unwrap_err().line, 2);
 }
 
 pub fn written(history: &History) -> String {
@@ -156,7 +155,7 @@ fn every_model_survives_writing_and_reading() {
             serde_json::from_str::<serde_json::Value>(&text).unwrap();
             // Other checkers don't have SPLAY's hint about the model.
             for text in [text.replace(r#""model""#, r#""ignored""#), text] {
-                let copy = read(text.as_bytes(), &ReadOptions::default()).unwrap().history;
+                let copy = read(&text, &ReadOptions::default()).unwrap().history;
                 assert_eq!(
                     (copy.model(), copy.operations().count()),
                     (model, original.operations().count()),
@@ -195,9 +194,9 @@ fn a_map_holds_if_the_file_of_each_key_does() {
 
 #[test]
 fn a_dequeue_from_an_empty_queue_is_written_as_a_failure() {
-    // Release 0.7.0 wrote it as a success, which Jepsen takes for an element that nobody has enqueued.
+    // Jepsen would take a success for an element that nobody has enqueued.
     let old = edn(&[["enqueue", "1", "1"], ["dequeue", "nil", "nil"]]);
-    let new = written(&read(old.as_bytes(), &ReadOptions::default()).unwrap().history);
+    let new = written(&read(&old, &ReadOptions::default()).unwrap().history);
     assert!(new.contains(r#""type":"fail","f":"dequeue","value":null"#), "{new}");
     assert_eq!([verdict(&old), verdict(&new)], [Ok((Model::Queue, 2, false)), Ok((Model::Queue, 2, false))]);
 }

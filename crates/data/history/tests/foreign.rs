@@ -52,7 +52,7 @@ fn joined_logs_get_the_verdict_of_the_real_order() {
         lines.sort_by_key(|event| event["process"].as_u64());
         let joined: String = lines.iter().map(|event| format!("{event}\n")).collect();
         for field in ["index", "time"] {
-            let file = read(joined.replace("index", field).as_bytes(), &ReadOptions::default()).unwrap();
+            let file = read(&joined.replace("index", field), &ReadOptions::default()).unwrap();
             assert_eq!(is_fine(&file.history), is_fine(&original), "seed {seed}, by {field}");
             assert!(matches!(file.remark, Some(Remark::Note(_))), "seed {seed}, by {field}");
         }
@@ -69,7 +69,7 @@ fn an_ambiguous_order_gets_a_warning() {
             ["0 :type :invoke :f :read", "0 :type :ok", "1 :type :invoke :f :write :value 1", "1 :type :ok"];
         let text: String =
             events.iter().zip(fields).map(|(event, more)| format!("{{:process {event} {more}}}")).collect();
-        let file = read(text.as_bytes(), &ReadOptions::default()).unwrap();
+        let file = read(&text, &ReadOptions::default()).unwrap();
         let remark = file.remark.map(|remark| matches!(remark, Remark::Warning(_)));
         (is_fine(&file.history), remark.map(|is_warning| if is_warning { "warning" } else { "note" }))
     };
@@ -108,7 +108,7 @@ fn every_model_can_have_an_initial_state() {
     ] {
         let judge = |operations: &[[&str; 3]], initial: &str, level: Level| {
             let options = ReadOptions { model: None, initial: Some(initial.to_owned()) };
-            let history = read(edn(operations).as_bytes(), &options).unwrap().history;
+            let history = read(&edn(operations), &options).unwrap().history;
             level
                 .accepts(history.model())
                 .ok()
@@ -140,7 +140,7 @@ fn every_model_can_have_an_initial_state() {
 #[test]
 fn an_initial_state_does_not_count_as_a_write() {
     let options = ReadOptions { model: None, initial: Some("0".to_owned()) };
-    let file = read(edn(&[["read", "nil", "0"]]).as_bytes(), &options).unwrap();
+    let file = read(&edn(&[["read", "nil", "0"]]), &options).unwrap();
     let tally = Tally::of(&file.history);
     assert_eq!((tally.reads, tally.writes), (1, 0));
 }

@@ -317,7 +317,7 @@ mod tests {
     fn every_way_to_save_a_table_gives_the_same_trace() {
         for text in [
             "time_s,rate_Mbps\n0,1.5\n0.5,0\n2,12\n",
-            "\u{feff}sep=;\r\nZeit (s);Durchsatz (Mbit/s)\r\n0;1,5\r\n0,5;0\r\n2;12\r\n;\r\n",
+            "sep=;\r\nZeit (s);Durchsatz (Mbit/s)\r\n0;1,5\r\n0,5;0\r\n2;12\r\n;\r\n",
             "\"Time (ms)\"\t\"Throughput [kbps]\"\n\"0\"\t\"1500\"\n\"500\"\t\"0\"\n\"2000\"\t\"12000\"\n",
             "Mbps,time,signal\n1.5,0,-80\n0,0.5,-120\n12,2,-70\n",
             "0s 1.5Mbps\n500ms 0\n2s 12Mbps\n",

@@ -4,7 +4,7 @@ use splay_history::jepsen::{self, ReadOptions};
 use splay_history::{Budget, Level, check_at, reads_after_writes};
 
 pub fn feed(bytes: &[u8]) {
-    let Ok(file) = jepsen::read(bytes, &ReadOptions::default()) else { return };
+    let Ok(file) = jepsen::read(&String::from_utf8_lossy(bytes), &ReadOptions::default()) else { return };
     let history = file.history;
     assert_eq!(file.lines.len() as u64, history.events());
     reads_after_writes(&history);

@@ -159,7 +159,8 @@ pub fn sources(program: &Path) -> Vec<String> {
 }
 
 fn read_text(path: &Path) -> std::io::Result<String> {
-    std::io::read_to_string(&splay_files::snapshot::read(path)?[..])
+    let text = splay_import::text::decode(&splay_files::snapshot::read(path)?);
+    text.map_err(|problem| std::io::Error::new(ErrorKind::InvalidData, problem))
 }
 
 fn names_in(text: &str) -> impl Iterator<Item = &str> {

@@ -95,7 +95,9 @@ fn read(path: &Path, options: &HistoryOptions) -> Result<HistoryFile, Failure> {
         let problem = format!("a history may have at most {} MiB", MAX_FILE_BYTES >> 20);
         return Err(Failure::History { place: path.display().to_string(), problem });
     }
-    jepsen::read(&bytes, &ReadOptions { model: options.model, initial: options.initial.clone() }).map_err(
+    let text = splay_import::text::decode(&bytes)
+        .map_err(|problem| Failure::History { place: path.display().to_string(), problem })?;
+    jepsen::read(&text, &ReadOptions { model: options.model, initial: options.initial.clone() }).map_err(
         |error| Failure::History {
             place: format!("{}:{}", path.display(), error.line),
             problem: error.problem,

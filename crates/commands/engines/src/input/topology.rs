@@ -224,7 +224,7 @@ pub fn parse_topology_file(
         let line = line.map_or(String::new(), |line| format!(":{line}"));
         Failure::TopologyInvalid { place: format!("{}{line}", path.display()), problem }
     };
-    let text = decode(text).map_err(|problem| wrong(problem, None))?;
+    let text = decode(&text).map_err(|problem| wrong(problem, None))?;
     let mut warnings = Vec::new();
     let parsed = splay_import::topology::read(&text, &path.to_string_lossy(), options, &mut warnings);
     for warning in warnings {

@@ -18,7 +18,7 @@ use super::option_files::OptionFile;
 use super::options::JobOptions;
 use super::spec::{Submitter, Testbed, TestbedSpec, job_defaults};
 use super::task::JobTask;
-use crate::input::churn::{ExpandedChurn, Origin, interpret, read, read_toml_file, warn};
+use crate::input::churn::{ExpandedChurn, Origin, interpret, read, warn};
 use crate::input::groups::{check_pins, divide};
 use crate::input::scenario::{Scenario, ScenarioSource, initial_instances};
 use crate::input::topology::{PlacedTopology, SiteSource, check_generator_units};
@@ -42,7 +42,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
     let mut options = JobOptions { etcd: submission.etcd, ..JobOptions::default() };
     OptionFile { path: app, options: &mut options }.read_header(source)?;
     if let Some(path) = config {
-        OptionFile { path, options: &mut options }.read_toml(&read_toml_file(path)?)?;
+        OptionFile { path, options: &mut options }.read_toml(&read(path)?)?;
     }
     flags.apply(&mut options);
     if !arguments.is_empty() {

@@ -54,7 +54,7 @@ fn table(profile: &Profile, all: u64) -> String {
     let mut text = "   time  line\n".to_owned();
     for ((file, line), samples) in lines.into_iter().take(MAX_LINES) {
         let source = splay_common::snapshot::read(file.as_ref()).unwrap_or_default();
-        let source = String::from_utf8_lossy(&source);
+        let source = splay_import::text::decode_lossy(&source);
         let code = source.lines().nth((line as usize).wrapping_sub(1)).unwrap_or_default().trim();
         let share = samples as f64 * 100.0 / all as f64;
         let name = file.rsplit('/').next().unwrap_or(file);

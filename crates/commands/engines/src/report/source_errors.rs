@@ -124,7 +124,7 @@ impl ProgramSources {
         let mut files = self.lines.borrow_mut();
         let lines = files.entry(path).or_insert_with_key(|path| {
             let bytes = snapshot::read(path).ok()?;
-            Some(String::from_utf8_lossy(&bytes).lines().map(str::to_owned).collect())
+            Some(splay_import::text::decode_lossy(&bytes).lines().map(str::to_owned).collect())
         });
         lines.as_ref()?.get(position.line.checked_sub(1)?).cloned()
     }

@@ -21,8 +21,8 @@ const CONCURRENT_LOOKUPS: usize = 16;
 pub fn parse(text: &str) -> Result<Vec<String>, String> {
     let mut names = match text.strip_prefix('@') {
         Some(path) => {
-            let text =
-                std::fs::read_to_string(path).map_err(|error| format!("cannot read `{path}`: {error}"))?;
+            let bytes = std::fs::read(path).map_err(|error| format!("cannot read `{path}`: {error}"))?;
+            let text = splay_import::text::decode(&bytes).map_err(|problem| format!("`{path}` {problem}"))?;
             names_in_file(&text).map_err(|error| format!("{path}:{error}"))?
         }
         None => text
@@ -42,8 +42,7 @@ pub fn parse(text: &str) -> Result<Vec<String>, String> {
 }
 
 fn names_in_file(text: &str) -> Result<Vec<String>, String> {
-    let lines = text.trim_start_matches('\u{feff}').lines();
-    let names = lines.map(|line| line.split('#').next().unwrap_or_default().trim());
+    let names = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
     let numbered = (1..).zip(names).filter(|(_, name)| !name.is_empty());
     numbered.map(|(number, name)| checked(name).map_err(|error| format!("{number}: {error}"))).collect()
 }

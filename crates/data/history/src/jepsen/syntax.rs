@@ -70,12 +70,7 @@ fn newlines(text: &[u8]) -> usize {
 }
 
 /// All events except those of the nemesis, in the file's order.
-pub(super) fn events(bytes: &[u8]) -> Result<Vec<Event>, ReadError> {
-    let text = std::str::from_utf8(bytes).map_err(|error| ReadError {
-        line: 1 + newlines(&bytes[..error.valid_up_to()]),
-        problem: "this isn't UTF-8 text".to_owned(),
-    })?;
-    let text = text.trim_start_matches('\u{feff}');
+pub(super) fn events(text: &str) -> Result<Vec<Event>, ReadError> {
     // The keys of an event are strings in JSON, and keywords in EDN.
     let is_json =
         text.trim_start_matches(|c: char| c.is_whitespace() || c == '[' || c == '{').starts_with('"');

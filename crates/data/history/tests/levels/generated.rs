@@ -185,7 +185,7 @@ fn start_from_zero(file: &str, is_lists: bool) -> History {
         (file.replace("null", "0"), "0")
     };
     let options = jepsen::ReadOptions { model: None, initial: Some(initial.to_owned()) };
-    jepsen::read(text.as_bytes(), &options).unwrap().history
+    jepsen::read(&text, &options).unwrap().history
 }
 
 fn compare(seeds: u64) {
@@ -199,7 +199,9 @@ fn compare(seeds: u64) {
             let history = record(model, &all);
             let mut file = Vec::new();
             jepsen::write(&history, Level::default(), &[], &mut file).unwrap();
-            let copy = jepsen::read(&file, &jepsen::ReadOptions::default()).unwrap().history;
+            let copy = jepsen::read(str::from_utf8(&file).unwrap(), &jepsen::ReadOptions::default())
+                .unwrap()
+                .history;
             let from_zero = start_from_zero(std::str::from_utf8(&file).unwrap(), is_lists);
             let expected = Level::ALL.map(|level| holds(level.name(), &all, is_lists));
             for (index, level) in Level::ALL.into_iter().enumerate() {

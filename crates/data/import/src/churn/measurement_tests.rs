@@ -169,7 +169,7 @@ fn forms_of_an_observation() {
         "/* polled\nhourly */ a 5,up\na 65,down // reboot",
         "round,port,connected\n5,80,1\n65,80,0",
         "time,a,Remarks\n5,1,new disk\n65,0,down",
-        "\u{feff}a,5,1\na,65,0",
+        "a,5,1\na,65,0",
         "\"a\",\"5\",\"Online\"\n\"a\",\"65\",\"Offline\"",
         "time;state;host\n5;true;a\n65;false;a",
         ",timestamp (ms),node,up\n0,5000,a,True\n1,65000,a,False",

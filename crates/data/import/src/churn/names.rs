@@ -73,14 +73,14 @@ pub(super) fn check_unique<'a>(
     if !has_texts && (is_measured || !other.most(|cell| whole_number(cell).is_some())) {
         return Ok(());
     }
-    let name = |row: &Row<'a>| (node.cell(row), other.cell(row));
+    let name = |row: &'a Row<'a>| (node.cell(row), other.cell(row));
     let seen: HashSet<_> = node.rows.iter().map(|row| (name(row), state_in(row))).collect();
     let has_both =
-        |row: &Row<'a>| [true, false].iter().all(|is_up| seen.contains(&(name(row), Some(*is_up))));
+        |row: &'a Row<'a>| [true, false].iter().all(|is_up| seen.contains(&(name(row), Some(*is_up))));
     let (mut firsts, mut first_times) = (HashMap::new(), HashMap::new());
     for row in node.rows {
         first_times.entry(name(row)).or_insert(time.cell(row));
-        let is_known = |row: &Row<'a>| first_times[&name(row)] != time.cell(row);
+        let is_known = |row: &'a Row<'a>| first_times[&name(row)] != time.cell(row);
         let first = *firsts.entry((node.cell(row), time.cell(row))).or_insert(row);
         if state_in(first) != state_in(row)
             && other.cell(first) != other.cell(row)

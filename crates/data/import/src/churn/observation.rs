@@ -154,7 +154,7 @@ impl<'a> Nodes<'a> {
         number
     }
 
-    fn number_in(&mut self, node: &Column<'a>, row: &Row<'a>) -> Result<usize, TableError> {
+    fn number_in(&mut self, node: &Column<'a>, row: &'a Row<'a>) -> Result<usize, TableError> {
         let is_last = node.rows.last().is_some_and(|last| last.line == row.line);
         match node.cell(row) {
             "" => Err(node.error(row, "the name of the node is missing")),

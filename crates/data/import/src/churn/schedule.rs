@@ -5,9 +5,12 @@ use splay_model::script::{Script, SourceError};
 use splay_model::seed::Seed;
 
 use super::trace;
+use crate::text::decode_lossy;
 
 /// Parses and expands the churn of a submission.
 pub fn expand_schedule(churn: &str, seed: Seed) -> Result<ChurnSchedule, String> {
+    // A client of the API can send a file as it is, with a byte order mark.
+    let churn = &*decode_lossy(churn.as_bytes());
     let wrong = |error: SourceError| format!("churn {error}");
     if trace::is_trace(churn) {
         return Ok(trace::parse(churn).map_err(wrong)?.schedule());

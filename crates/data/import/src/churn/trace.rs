@@ -1,10 +1,12 @@
 //! Traces as spreadsheets save them: commas or semicolons can separate the times, and empty cells can end a line.
 
+use std::borrow::Cow;
+
 use splay_model::churn::ChurnTrace;
 use splay_model::script::{SourceError, without_comments};
 
 use crate::table::cell::{is_missing, spreadsheet_error};
-use crate::table::split::{Separator, declared_separator, is_empty_row};
+use crate::table::split::{Separator, Splitter, declared_separator, is_empty_row};
 
 /// Whether a text looks like a trace rather than a script: its first word is a number, or `never`.
 pub fn is_trace(text: &str) -> bool {
@@ -28,8 +30,8 @@ pub fn parse(text: &str) -> Result<ChurnTrace, SourceError> {
     }
     let bare = without_comments(text)?;
     let mark = [';', ','].into_iter().find(|&mark| bare.iter().any(|line| line.contains(mark)));
-    let separator = mark.map_or(Separator::Spaces, Separator::Character);
-    let trace = ChurnTrace::parse_with(text, |line| times(line, separator))?;
+    let mut splitter = Splitter::new(mark.map_or(Separator::Spaces, Separator::Character));
+    let trace = ChurnTrace::parse_with(text, |line| times(line, &mut splitter))?;
     // R writes names of rows in quotes, and no times.
     let is_named = |line: &str| line.trim_start().starts_with('"') && line.matches('"').count() == 2;
     if rows.clone().all(|(_, line)| is_named(line))
@@ -42,11 +44,15 @@ pub fn parse(text: &str) -> Result<ChurnTrace, SourceError> {
     Ok(trace)
 }
 
-fn times(line: &str, separator: Separator) -> Vec<&str> {
+fn times<'a>(line: &'a str, splitter: &mut Splitter) -> Vec<&'a str> {
     if is_empty_row(line) || declared_separator(line.trim_start()).is_some() {
         return Vec::new();
     }
-    let mut cells = separator.split(line);
+    let mut cells = Vec::new();
+    for cell in splitter.split(line) {
+        // A cell with quotes in it isn't a time, and neither is its line, which the error then shows.
+        cells.push(if let Cow::Borrowed(cell) = cell { cell } else { line });
+    }
     while cells.len() > 1 && cells.last().is_some_and(|cell| is_missing(cell)) {
         cells.pop();
     }

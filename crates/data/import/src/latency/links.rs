@@ -74,7 +74,7 @@ pub(super) fn ignored_properties<'a>(list: &List<'a>, table: &Table<'_>) -> Vec<
         }
     }
     let others: Vec<&Column<'_>> = list.other_columns().collect();
-    let ends = |row: &Row<'a>| list.ends.map(|end| end.cell(row));
+    let ends = |row: &'a Row<'a>| list.ends.map(|end| end.cell(row));
     let directed: Vec<&Row<'_>> = list.value.rows.iter().filter(|row| is_directed(&others, row)).collect();
     let listed: HashSet<[&str; 2]> = directed.iter().map(|row| ends(row)).collect();
     let has_reverse = |[from, to]: [&'a str; 2]| listed.contains(&[to, from]);

@@ -54,7 +54,8 @@ pub(super) fn layouts(table: &Table<'_>, header: Option<bool>) -> Vec<Layout> {
     }
     // A first row that is the same as the first column has names if it counts, or if it has texts.
     let names = &table.rows[0].cells[1..];
-    let has_clear_names = is_consecutive(names.iter().copied()) || names.iter().any(|name| is_text(name));
+    let has_clear_names =
+        is_consecutive(names.iter().map(|name| &**name)) || names.iter().any(|name| is_text(name));
     if has_clear_names && found.iter().any(Layout::is_named) {
         found.retain(Layout::is_named);
     }
@@ -121,7 +122,7 @@ impl Layout {
         usize::from(self.labels == Some(0))
     }
 
-    fn diagonal<'a>(&self, table: &Table<'a>) -> impl Iterator<Item = &'a str> {
+    fn diagonal<'a>(&self, table: &'a Table<'_>) -> impl Iterator<Item = &'a str> {
         let column = |row: usize| self.first_column() + if self.shape == Shape::Upper { 0 } else { row };
         self.rows(table).iter().enumerate().map(move |(index, row)| row.cell(column(index)))
     }
@@ -130,11 +131,11 @@ impl Layout {
     fn names_rows(&self, table: &Table<'_>, labels: usize) -> bool {
         let first = &table.rows[0];
         let matched: HashSet<usize> = self.columns_of_rows(table).into_iter().flatten().collect();
-        let is_name = |cell: &&str| measured(cell).is_none() || whole_number(cell).is_some();
+        let is_name = |cell: &str| measured(cell).is_none() || whole_number(cell).is_some();
         // Numbers alone are names if the corner is empty and the diagonal is not.
         let has_diagonal =
             || first.cell(1) == "0" || matched.len() > 1 && !self.diagonal(table).all(is_missing);
-        let has_names = first.cells.iter().all(is_name)
+        let has_names = first.cells.iter().all(|cell| is_name(cell))
             && (first.cells.iter().any(|cell| is_text(cell)) || has_diagonal());
         // One match is chance in a list such as `a,b,ms`.
         let is_chance = matched.len() == 1 && first.filled() > 2;
@@ -155,7 +156,8 @@ impl Layout {
             cells.truncate(rows.len());
             cells.iter().all(|cell| is_text(cell)) || is_consecutive(cells.into_iter()) && has_zero_diagonal()
         };
-        let header_fits = !self.has_header || first.filled() == rows.len() && are_names(first.cells.clone());
+        let header_fits = !self.has_header
+            || first.filled() == rows.len() && are_names(first.cells.iter().map(|cell| &**cell).collect());
         let labels_fit = self.labels.is_none() || are_names(rows.iter().map(|row| row.cell(0)).collect());
         let has_only_texts = |column: usize| rows.iter().all(|row| is_text(row.cell(column)));
         let has_values = rows.len() > 1 && !(self.first_column()..first.cells.len()).any(has_only_texts);
@@ -165,13 +167,14 @@ impl Layout {
     /// Whether a square of numbers is a list with as many rows as columns: `1 2 15`, `1 3 26`, `2 3 37`.
     fn is_list(&self, table: &Table<'_>) -> bool {
         let rows = self.rows(table);
-        let names_role = |name: &&str| {
+        let names_role = |name: &str| {
             Header::parse(name).has(&[Word::From, Word::RoundTrip, Word::Latency, Word::Mean])
                 || Property::of(name).is_besides_latency()
         };
         let begins_with_sites = |row: &Row<'_>| (0..2).all(|column| whole_number(row.cell(column)).is_some());
         let has_three_pairs = rows.len() == 3 && rows.iter().all(begins_with_sites);
-        let may_be_list = has_three_pairs || self.has_header && table.rows[0].cells.iter().any(names_role);
+        let may_be_list =
+            has_three_pairs || self.has_header && table.rows[0].cells.iter().any(|name| names_role(name));
         let is_symmetric = || (0..rows.len()).all(|a| (0..a).all(|b| rows[a].cell(b) == rows[b].cell(a)));
         self.shape == Shape::Square && self.labels.is_none() && may_be_list && !is_symmetric()
     }

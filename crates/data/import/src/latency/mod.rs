@@ -230,7 +230,7 @@ pub(crate) fn read(
 
 /// Rewrites a file of p2psim (`topology`, `node`, `i,j microseconds`) as a list with the same numbers of lines.
 fn from_p2psim(text: &str) -> Option<String> {
-    let mut lines = text.lines().map(|line| line.trim_start_matches(['\u{feff}', ' ', '\t']));
+    let mut lines = text.lines().map(|line| line.trim_start_matches([' ', '\t']));
     let first = lines.clone().find(|line| !line.is_empty() && !line.starts_with('#'))?;
     let as_list = |line: &str| match line.chars().next() {
         Some('0'..='9' | '#') => line.replace(',', " ") + "\n",
@@ -242,7 +242,8 @@ fn from_p2psim(text: &str) -> Option<String> {
 
 /// Writes a matrix with the names of its sites, as a table that has one reading.
 pub fn named_csv(matrix: &Matrix) -> String {
-    let names: Vec<String> = (0..matrix.sites()).map(|site| format!("\"{}\"", matrix.name(site))).collect();
+    let names: Vec<String> =
+        (0..matrix.sites()).map(|site| format!("\"{}\"", matrix.name(site).replace('"', "\"\""))).collect();
     let values = matrix.to_csv();
     let rows: String =
         names.iter().zip(values.lines()).map(|(name, row)| format!("{name},{row}\n")).collect();

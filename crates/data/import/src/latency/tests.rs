@@ -76,10 +76,7 @@ fn matrices_as_programs_write_them() {
         ("round trips", "from,to,rtt (ms)\na,b,8\na,c,12\nb,c,11\n"),
         ("p2psim", "topology E2EGraph 3\nnode 1\nnode 2\nnode 3\n1,2 4000\n1,3 6000\n2,3 5500\n"),
         ("unit", "# Unit: us\n0,4000,6000\n4000,0,5500\n6000,5500,0\n"),
-        (
-            "comment",
-            "\u{feff}# Round-trip times in microseconds\n0,8000,12000\n8000,0,11000\n12000,11000,0\n",
-        ),
+        ("comment", "# Round-trip times in microseconds\n0,8000,12000\n8000,0,11000\n12000,11000,0\n"),
     ];
     for (name, text) in cases {
         let (matrix, warnings) = read(text).unwrap_or_else(|error| panic!("{name}: {error}"));

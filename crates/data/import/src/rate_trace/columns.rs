@@ -40,20 +40,20 @@ pub(super) fn find_header(table: &mut Table<'_>, source: &TraceSource) {
 fn as_header<'a>(comment: &Row<'a>, first: &Row<'_>, source: &TraceSource) -> Option<Row<'a>> {
     let mut names = Row { cells: Separator::of(comment.text).split(comment.text), ..comment.clone() };
     names.join_cells(|_, next| next.starts_with(['(', '[']));
-    let has_role = |cell: &&str| {
+    let has_role = |cell: &str| {
         [&source.time, &source.rate].iter().any(|column| column.name.as_deref() == Some(cell))
             || unit_in(cell).is_none() && names_times(&Header::parse(cell))
     };
     // A sentence can have as many words as the table has columns.
     let is_name =
-        |cell: &&str| !is_time(cell) && !cell.ends_with(':') && !["in", "of", "and", "per"].contains(cell);
+        |cell: &str| !is_time(cell) && !cell.ends_with(':') && !["in", "of", "and", "per"].contains(&cell);
     if names.filled() != first.filled()
-        || !names.cells.iter().any(has_role)
-        || !names.cells.iter().all(is_name)
+        || !names.cells.iter().any(|cell| has_role(cell))
+        || !names.cells.iter().all(|cell| is_name(cell))
     {
         return None;
     }
-    names.cells.resize(first.cells.len(), &names.text[..0]);
+    names.cells.resize(first.cells.len(), names.text[..0].into());
     Some(names)
 }
 

@@ -38,7 +38,7 @@ impl<'a> Column<'a> {
         self.header.has(words)
     }
 
-    pub fn cell(&self, row: &Row<'a>) -> &'a str {
+    pub fn cell<'r>(&self, row: &'r Row<'_>) -> &'r str {
         row.cell(self.index)
     }
 

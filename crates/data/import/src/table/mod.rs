@@ -6,7 +6,7 @@
 //!
 //! All tables can have these forms:
 //!
-//! * encodings: UTF-8, UTF-16, Windows-1252. XML files can also have the encoding that they declare.
+//! * encodings: UTF-8, UTF-16 with a byte order mark, Windows-1252.
 //! * separators: comma, semicolon, tab, bar, spaces; Excel's first line `sep=;`.
 //! * skipped: comments after `#` or `//`, empty rows, titles above the table, repeated headers.
 //! * decimals: point or comma. A mark that can also separate thousands (`1,200` next to `30`) is an error.
@@ -21,6 +21,9 @@ pub(crate) mod header;
 pub(crate) mod split;
 pub(crate) mod time;
 
+use std::borrow::Cow;
+use std::ops::Range;
+
 use splay_model::quantity::counted;
 use splay_model::script::SourceError;
 use splay_model::topology::TopologyError;
@@ -28,7 +31,7 @@ use splay_model::topology::TopologyError;
 use cell::{is_lost, is_text, is_value, spreadsheet_error, whole_number};
 pub(crate) use column::{Column, candidates, keep_finest, narrow};
 use header::{Header, Word};
-use split::{Separator, declared_separator, is_empty_row, numbered_lines, split_comment};
+use split::{Separator, Splitter, declared_separator, is_empty_row, numbered_lines, split_comment};
 
 /// Most lines above a header.
 const MAX_TITLES: usize = 10;
@@ -58,22 +61,18 @@ impl From<TableError> for TopologyError {
     }
 }
 
-/// A line and its cells, which are slices of its text.
+/// A line and its cells.
 #[derive(Debug, Clone)]
 pub(crate) struct Row<'a> {
     pub line: u32,
     pub text: &'a str,
-    pub cells: Vec<&'a str>,
+    pub cells: Vec<Cow<'a, str>>,
 }
 
 impl<'a> Row<'a> {
-    fn split((line, text): (u32, &'a str), separator: Separator) -> Row<'a> {
-        Row { line, text, cells: separator.split(text) }
-    }
-
     /// The cell in a column; empty after the end of the row.
-    pub fn cell(&self, column: usize) -> &'a str {
-        self.cells.get(column).copied().unwrap_or(&self.text[self.text.len()..])
+    pub fn cell(&self, column: usize) -> &str {
+        self.cells.get(column).map_or(&self.text[self.text.len()..], |cell| cell)
     }
 
     /// Number of cells without the empty ones at the end.
@@ -88,13 +87,15 @@ impl<'a> Row<'a> {
 
     /// Makes an error that marks a cell of this row.
     pub fn error_at(&self, cell: &str, field: impl Into<String>, problem: impl Into<String>) -> TableError {
-        let from = self.offset(cell);
-        let at = SourceError::at(self.line, self.text, from, from + cell.len(), problem);
+        let range = self.range(cell).unwrap_or(0..self.text.len());
+        let at = SourceError::at(self.line, self.text, range.start, range.end, problem);
         TableError { field: field.into(), at }
     }
 
-    fn offset(&self, cell: &str) -> usize {
-        cell.as_ptr() as usize - self.text.as_ptr() as usize
+    /// The place of a cell in the line. A cell that had doubled quotes has none.
+    fn range(&self, cell: &str) -> Option<Range<usize>> {
+        let from = cell.as_ptr().addr().checked_sub(self.text.as_ptr().addr())?;
+        (from + cell.len() <= self.text.len()).then_some(from..from + cell.len())
     }
 
     fn has_only_names(&self) -> bool {
@@ -111,9 +112,12 @@ impl<'a> Row<'a> {
 
     /// Makes one cell of neighbours that belong together, such as a date and a time of day that a space separates.
     pub fn join_cells(&mut self, is_split: impl Fn(&str, &str) -> bool) {
-        while let Some(at) = self.cells.windows(2).position(|pair| is_split(pair[0], pair[1])) {
+        while let Some(at) = self.cells.windows(2).position(|pair| is_split(&pair[0], &pair[1])) {
             let next = self.cells.remove(at + 1);
-            self.cells[at] = &self.text[self.offset(self.cells[at])..self.offset(next) + next.len()];
+            self.cells[at] = match (self.range(&self.cells[at]), self.range(&next)) {
+                (Some(first), Some(second)) => self.text[first.start..second.end].into(),
+                _ => format!("{} {next}", self.cells[at]).into(),
+            };
         }
     }
 }
@@ -135,7 +139,7 @@ impl<'a> Table<'a> {
     pub fn read(text: &'a str, header: Option<bool>) -> Result<Table<'a>, TableError> {
         let (mut lines, mut comments, mut declared) = (Vec::new(), Vec::new(), None);
         let mut in_block_comment = false;
-        for (line, text) in numbered_lines(text.trim_start_matches('\u{feff}')) {
+        for (line, text) in numbered_lines(text) {
             if let Some(error) = spreadsheet_error(text) {
                 let row = Row { line, text, cells: Vec::new() };
                 return Err(row.error_at(
@@ -167,7 +171,10 @@ impl<'a> Table<'a> {
             return Err(Row { line: 1, text: "", cells: Vec::new() }.error("table", "has no rows"));
         }
         let separator = declared.unwrap_or_else(|| Separator::of_table(&lines));
-        let split = |lines: Vec<_>| lines.into_iter().map(|line| Row::split(line, separator)).collect();
+        let mut splitter = Splitter::new(separator);
+        let mut split = |lines: Vec<(u32, &'a str)>| {
+            lines.into_iter().map(|(line, text)| Row { line, text, cells: splitter.split(text) }).collect()
+        };
         let mut table =
             Table { comments: split(comments), rows: split(lines), has_header: false, separator, titles: 0 };
         table.remove_titles();
@@ -208,7 +215,7 @@ impl<'a> Table<'a> {
     fn find_header(&mut self, is_declared: bool) {
         if self.lacks_corner() {
             let first = &mut self.rows[0];
-            first.cells.insert(0, &first.text[..0]);
+            first.cells.insert(0, first.text[..0].into());
         }
         self.has_header = is_declared || self.first_row_is_header();
         if self.has_header {
@@ -367,6 +374,5 @@ pub(crate) trait Reading {
 
 /// Quotes a word for a shell, if it needs that.
 pub(crate) fn shell_word(word: &str) -> String {
-    let is_plain = word.chars().all(|c| c.is_alphanumeric() || "_-./".contains(c));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
+    shlex::Quoter::new().allow_nul(true).quote(word).expect("only NUL can't be quoted").into_owned()
 }

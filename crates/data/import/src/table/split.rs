@@ -1,10 +1,15 @@
 //! Splits the text of a table into lines, comments and cells.
 
+use std::borrow::Cow;
+
+use csv_core::{ReadFieldResult, ReaderBuilder, Terminator};
+
 use super::cell::{is_missing, is_value};
 
 /// Separator of the cells of a line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Separator {
+    /// An ASCII character.
     Character(char),
     Spaces,
 }
@@ -66,22 +71,63 @@ impl Separator {
         regular.or(longest).unwrap_or(Separator::Spaces)
     }
 
-    /// Splits a line into cells, without the spaces and quotes around them.
-    pub fn split(self, line: &str) -> Vec<&str> {
-        let mut quoted = false;
-        let pieces = line.split(|c: char| {
-            quoted ^= c == '"';
-            !quoted && (self == Separator::Character(c) || self == Separator::Spaces && c.is_whitespace())
-        });
-        pieces.filter(|piece| self != Separator::Spaces || !piece.is_empty()).map(unquoted).collect()
+    /// Splits a single line. For many lines, a [`Splitter`] is much faster.
+    pub fn split(self, line: &str) -> Vec<Cow<'_, str>> {
+        Splitter::new(self).split(line)
     }
+}
+
+/// Splits lines into cells, without the spaces and quotes around them.
+pub enum Splitter {
+    Csv { separator: char, reader: Box<csv_core::Reader> },
+    Spaces,
+}
+
+impl Splitter {
+    pub fn new(separator: Separator) -> Splitter {
+        let Separator::Character(separator) = separator else { return Splitter::Spaces };
+        // The lines are already split, and a text has no NUL.
+        let reader = ReaderBuilder::new().delimiter(separator as u8).terminator(Terminator::Any(0)).build();
+        Splitter::Csv { separator, reader: Box::new(reader) }
+    }
+
+    /// A cell is a slice of the line, so that an error can point at it, unless it had doubled quotes.
+    pub fn split<'a>(&mut self, line: &'a str) -> Vec<Cow<'a, str>> {
+        let Splitter::Csv { separator, reader } = self else { return split_at_spaces(line) };
+        let (mut cells, mut rest, mut output) = (Vec::new(), line, vec![0; line.len()]);
+        loop {
+            // People type a space after the separator, where CSV would take a quote literally.
+            rest = rest.trim_start_matches(|c: char| c.is_whitespace() && c != *separator);
+            reader.reset();
+            let (result, read, written) = reader.read_field(rest.as_bytes(), &mut output);
+            let cell = str::from_utf8(&output[..written]).expect("only whole characters are removed").trim();
+            let start = if rest.starts_with(cell) { Some(0) } else { rest[..read].find(cell) };
+            cells.push(match start {
+                Some(start) => Cow::Borrowed(&rest[start..start + cell.len()]),
+                None => Cow::Owned(cell.to_owned()),
+            });
+            if !matches!(result, ReadFieldResult::Field { .. }) {
+                return cells;
+            }
+            rest = &rest[read..];
+        }
+    }
+}
+
+fn split_at_spaces(line: &str) -> Vec<Cow<'_, str>> {
+    let mut quoted = false;
+    let pieces = line.split(|c: char| {
+        quoted ^= c == '"';
+        !quoted && c.is_whitespace()
+    });
+    pieces.filter(|piece| !piece.is_empty()).map(|piece| unquoted(piece).into()).collect()
 }
 
 /// Whether a line is like Rocketfuel's `Oslo,+Norway Bern,+Switzerland 12`: splitting it at spaces gives two names and a
 /// value, while splitting it at commas gives no value at all.
 fn has_commas_only_in_names(line: &str) -> bool {
     Separator::Spaces.split(line).get(2).is_some_and(|cell| is_value(cell))
-        && !Separator::Character(',').split(line).into_iter().any(is_value)
+        && !Separator::Character(',').split(line).iter().any(|cell| is_value(cell))
 }
 
 fn unquoted(cell: &str) -> &str {
@@ -145,9 +191,9 @@ pub fn split_comment(line: &str) -> (&str, &str) {
 
 /// The separator in Excel's first line `sep=;`.
 pub fn declared_separator(line: &str) -> Option<Separator> {
-    let line = line.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).trim_matches('"');
+    let line = line.trim_end_matches(['\r', '\n']).trim_matches('"');
     let mut rest = line.strip_prefix("sep=").or_else(|| line.strip_prefix("SEP="))?.chars();
-    let separator = rest.next()?;
+    let separator = rest.next().filter(char::is_ascii)?;
     rest.as_str().trim().trim_matches([',', ';']).is_empty().then_some(Separator::Character(separator))
 }
 
@@ -165,6 +211,8 @@ mod tests {
             ("New York\t\t5", vec!["New York", "", "5"]),
             ("0\t12.5\t40", vec!["0", "12.5", "40"]),
             ("\"New York, NY\",\"1\",", vec!["New York, NY", "1", ""]),
+            ("1, \"New York, NY\" , 2", vec!["1", "New York, NY", "2"]),
+            ("\"the \"\"Big\"\" Apple\",\"\",5", vec!["the \"Big\" Apple", "", "5"]),
             ("New York,0,220", vec!["New York", "0", "220"]),
             ("a,2024-01-01 00:00:00,up", vec!["a", "2024-01-01 00:00:00", "up"]),
             ("  1   2 3", vec!["1", "2", "3"]),

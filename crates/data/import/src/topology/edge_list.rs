@@ -10,9 +10,7 @@ use splay_model::topology::TopologyError;
 use crate::graph::{Attributes, Origin, RawEdge, RawGraph, RawNode};
 
 fn rows(text: &str) -> impl Iterator<Item = (u32, &str)> {
-    (1..)
-        .zip(text.trim_start_matches('\u{feff}').lines())
-        .filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'))
+    (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty() && !line.starts_with('#'))
 }
 
 /// Splits at the separators that are outside quotes and brackets. The nodes of a grid have names such as `(0, 1)`.

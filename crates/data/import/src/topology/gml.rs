@@ -32,7 +32,7 @@ pub(super) fn is_gml(text: &str) -> bool {
 }
 
 pub(super) fn parse(text: &str, warnings: &mut Vec<TopologyError>) -> Result<RawGraph, TopologyError> {
-    let mut parser = Parser { rest: text.trim_start_matches('\u{feff}'), line: 1 };
+    let mut parser = Parser { rest: text, line: 1 };
     let entries = parser.list(0)?;
     let graph = entries.iter().find_map(|entry| match &entry.value {
         Value::List(graph) if entry.key.eq_ignore_ascii_case("graph") => Some(graph),

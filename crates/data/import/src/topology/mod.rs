@@ -24,7 +24,7 @@ pub fn read(
     warnings: &mut Vec<TopologyError>,
 ) -> Result<(Topology, Option<String>), TopologyError> {
     let text = &*crate::text::composed(text);
-    let start = text.trim_start_matches('\u{feff}').trim_start();
+    let start = text.trim_start();
     let (graph, notes) = if start.is_empty() {
         return Err(TopologyError::new(None, "file", "is empty"));
     } else if start.starts_with('<') && start.contains("<graphml") {

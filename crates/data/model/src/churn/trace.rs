@@ -70,7 +70,10 @@ impl ChurnTrace {
     }
 
     /// Parses a trace whose times `split` finds in each line without its comments.
-    pub fn parse_with(text: &str, split: impl Fn(&str) -> Vec<&str>) -> Result<ChurnTrace, SourceError> {
+    pub fn parse_with(
+        text: &str,
+        mut split: impl FnMut(&str) -> Vec<&str>,
+    ) -> Result<ChurnTrace, SourceError> {
         let mut lines = Vec::new();
         for ((number, original), line) in (1..).zip(text.lines()).zip(&without_comments(text)?) {
             match split(line) {
@@ -239,7 +242,7 @@ mod tests {
 
     #[test]
     fn times_are_rounded_to_microseconds() {
-        let trace = ChurnTrace::parse("\u{feff}7.21455320547546 194.0078139\n5.1e-05 0.9999999\n").unwrap();
+        let trace = ChurnTrace::parse("7.21455320547546 194.0078139\n5.1e-05 0.9999999\n").unwrap();
         assert_eq!(trace.to_string(), "7.214553 194.007814\n0.000051 1\n");
     }
 

@@ -69,12 +69,13 @@ fn parse(text: &str, has_times: bool) -> Result<Distribution, String> {
         return Err(format!("`{name}` can't describe lengths of time; try `lognormal` or `exponential`"));
     }
     let mut parameters = Parameters { given: Vec::new(), has_times, usage: format!("`{name}` takes {form}") };
+    let is_separator = |c: char| c.is_whitespace() || c == '=';
     for item in list.split(',') {
-        let Some((key, value)) = item.trim().split_once([' ', '\t', '=']) else {
+        let Some((key, value)) = item.trim().split_once(is_separator) else {
             let hint = "; put each parameter's name before its value, as in `exponential(mean 50ms)`";
             return Err(parameters.usage + if name == "quantiles" { "" } else { hint });
         };
-        parameters.given.push((key, value.trim_start_matches([' ', '\t', '='])));
+        parameters.given.push((key, value.trim_start_matches(is_separator)));
     }
     let cap = parameters.size("cap")?.unwrap_or(f64::INFINITY);
     let family = match name {

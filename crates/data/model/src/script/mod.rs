@@ -49,7 +49,10 @@ pub fn split_rules(text: &str) -> String {
                     let next = &bare[at + 1..];
                     if next.trim().is_empty() || starts_with_keyword(next, &["at", "from", "group", "seed"]) {
                         result.extend([&line[start..at], "\n"]);
-                        start = line.len() - line[at + 1..].trim_start_matches(' ').len();
+                        start = line.len()
+                            - line[at + 1..]
+                                .trim_start_matches(|c: char| c.is_whitespace() && c != '\n')
+                                .len();
                     }
                 }
                 _ if quote == Some(character) => quote = None,
@@ -63,7 +66,7 @@ pub fn split_rules(text: &str) -> String {
 
 fn starts_with_keyword(text: &str, keywords: &[&str]) -> bool {
     let is_keyword = |word: &str| keywords.iter().any(|known| known.eq_ignore_ascii_case(word));
-    text.trim().split_once(' ').is_some_and(|(word, _)| is_keyword(word))
+    text.trim().split_once(char::is_whitespace).is_some_and(|(word, _)| is_keyword(word))
 }
 
 /// A parsed script.

@@ -77,23 +77,16 @@ impl SourceSpan {
     }
 }
 
-/// Splits a text into lines and replaces comments and a byte order mark by as many spaces, so that columns stay the same.
+/// Splits a text into lines and replaces comments by as many spaces, so that columns stay the same.
 /// `#` and `//` comment out the rest of the line, `/* */` may span several lines.
 pub fn without_comments(text: &str) -> Result<Vec<String>, SourceError> {
     let mut lines = Vec::new();
     // Line and column of the open comment.
     let mut open: Option<(usize, usize)> = None;
     let originals: Vec<&str> = text.lines().collect();
-    let mark = '\u{feff}';
     for (index, line) in originals.iter().enumerate() {
         let mut kept = String::with_capacity(line.len());
         let mut rest = *line;
-        if index == 0
-            && let Some(unmarked) = line.strip_prefix(mark)
-        {
-            kept.push_str(&" ".repeat(mark.len_utf8()));
-            rest = unmarked;
-        }
         loop {
             if open.is_some() {
                 let end = rest.find("*/").map(|at| at + 2);
@@ -146,11 +139,6 @@ mod tests {
         assert_eq!(lines, ["a    ", "        c     ", "e     ", "     h", "ä       i"]);
         let error = without_comments("a\n  /* b").unwrap_err();
         assert_eq!((error.line, error.column), (2, 3));
-    }
-
-    #[test]
-    fn a_byte_order_mark_becomes_spaces() {
-        assert_eq!(without_comments("\u{feff}at 0s # x").unwrap(), ["   at 0s    "]);
     }
 
     #[test]

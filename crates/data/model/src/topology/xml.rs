@@ -10,7 +10,7 @@ use super::TopologyError;
 pub fn document(text: &str) -> Result<Document<'_>, TopologyError> {
     // Files of other programs may have a document type, which is not fetched.
     let options = roxmltree::ParsingOptions { allow_dtd: true, ..Default::default() };
-    Document::parse_with_options(text.trim_start_matches('\u{feff}'), options)
+    Document::parse_with_options(text, options)
         .map_err(|error| TopologyError::new(error.pos().row, "XML", error.to_string()))
 }
 

@@ -186,15 +186,6 @@ pub fn interpret(
 
 /// The text of a file, or of standard input for `-`.
 pub fn read(path: &Path) -> Result<String, Failure> {
-    read_as(path, text::decode)
-}
-
-/// The text of a TOML file, or of standard input for `-`.
-pub fn read_toml_file(path: &Path) -> Result<String, Failure> {
-    read_as(path, text::decode_unicode)
-}
-
-fn read_as(path: &Path, decode: fn(Vec<u8>) -> Result<String, String>) -> Result<String, Failure> {
     let mut bytes = Vec::new();
     let read = if path.as_os_str() == "-" {
         std::io::stdin().lock().read_to_end(&mut bytes).map(drop)
@@ -202,7 +193,7 @@ fn read_as(path: &Path, decode: fn(Vec<u8>) -> Result<String, String>) -> Result
         splay_common::snapshot::read(path).map(|found| bytes = found)
     };
     read.map_err(|source| Failure::Read { path: path.to_owned(), source })?;
-    decode(bytes).map_err(|message| {
+    text::decode(&bytes).map_err(|message| {
         let source = std::io::Error::new(std::io::ErrorKind::InvalidData, message);
         Failure::Read { path: path.to_owned(), source }
     })
