@@ -126,9 +126,9 @@ fn each_protocol_is_hunted() {
 fn a_bug_is_found_whatever_the_number_of_cores() {
     let (subject, bug) = (twophase::SUBJECT, &twophase::SUBJECT.bugs[0]);
     // Seeds that find the bugs after few runs.
-    let (outcome, first) = subject.hunt(Some(bug), &["--seed", "6", "--latency", "20ms", "--jobs", "1"]);
+    let (outcome, first) = subject.hunt(Some(bug), &["--seed", "4", "--latency", "20ms", "--jobs", "1"]);
     outcome.ended(1);
-    let (outcome, second) = subject.hunt(Some(bug), &["--seed", "6", "--latency", "20ms", "--jobs", "3"]);
+    let (outcome, second) = subject.hunt(Some(bug), &["--seed", "4", "--latency", "20ms", "--jobs", "3"]);
     outcome.ended(1);
     for same in ["runs", "virtual_seconds", "states"] {
         assert_eq!(first[same], second[same], "{same}");

@@ -30,7 +30,7 @@ fn a_recording_is_listed_and_left_to_its_release() {
     ] {
         let (workspace, release) = (with_released(path), &path[..5]);
         assert_eq!(splay(&workspace, "replay stored --list").ended(0).out.lines().count(), entries, "{path}");
-        for more in ["", " --until 1s", " --page=page.html"] {
+        for more in ["", " --until 2s", " --page=page.html"] {
             says(
                 splay(&workspace, &format!("replay stored{more}")),
                 9,

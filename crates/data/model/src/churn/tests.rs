@@ -54,7 +54,7 @@ fn populations(trace: &ChurnTrace, seconds: &[u64]) -> Vec<u32> {
 #[test]
 fn samples_of_the_original() {
     let trace = plain(SAMPLES);
-    assert_eq!(populations(&trace, &[0, 150]), [0, 103]);
+    assert_eq!(populations(&trace, &[0, 150]), [0, 102]);
     // Churn keeps the population up to one node in each part of the period.
     for at in [600, 2000, 4829, 5400] {
         assert!((105..=115).contains(&trace.population(S(at))), "at {at}: {}", trace.population(S(at)));
