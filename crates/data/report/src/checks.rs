@@ -102,7 +102,7 @@ pub enum Gap {
     IncompleteHistory,
     NeedsTime,
     Twins,
-    /// Only in stored verdicts.
+    /// Only for stored jobs.
     MixedReleases,
 }
 

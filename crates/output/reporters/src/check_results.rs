@@ -230,6 +230,7 @@ impl CheckResults {
                 HistoryResult::Held(strength) => Ok(strength),
                 HistoryResult::NoSuccess => Err(Gap::NoSuccess),
                 HistoryResult::UncertainClocks => Err(Gap::UncertainClocks),
+                HistoryResult::MixedReleases => Err(Gap::MixedReleases),
                 HistoryResult::Undecided(undecided) => {
                     self.undecided.push(undecided);
                     Err(Gap::TooLong)

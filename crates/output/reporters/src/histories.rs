@@ -54,6 +54,8 @@ pub(crate) struct RecordedHistory {
     pub(crate) level: Level,
     /// Another level that an instance has asked for.
     other_level: Option<Level>,
+    /// A stored operation has no session. Such a report states no level either, so it can't contradict the others.
+    lacks_sessions: bool,
     events: Vec<HistoryEvent>,
     /// Numbers the sessions. A thread's session also has its instance and that instance's incarnation.
     sessions: BTreeMap<(Session, Option<(InstanceNumber, u32)>), u32>,
@@ -63,7 +65,15 @@ pub(crate) struct RecordedHistory {
 impl RecordedHistory {
     pub(crate) fn new(model: Model, level: Level) -> RecordedHistory {
         let (sessions, incarnations) = (BTreeMap::new(), BTreeMap::new());
-        RecordedHistory { model, level, other_level: None, events: Vec::new(), sessions, incarnations }
+        RecordedHistory {
+            model,
+            level,
+            other_level: None,
+            lacks_sessions: false,
+            events: Vec::new(),
+            sessions,
+            incarnations,
+        }
     }
 
     pub(crate) fn require_level(&mut self, level: Level) {
@@ -86,6 +96,7 @@ impl RecordedHistory {
             // An instance numbers its operations from 1 again after restarting.
             let incarnation = self.incarnations.entry(instance).or_default();
             *incarnation += u32::from(number == 1);
+            self.lacks_sessions |= session.is_none();
             let session = session.unwrap_or(Session::Thread(0));
             let owner = matches!(session, Session::Thread(_)).then_some((instance, *incarnation));
             let next = self.sessions.len() as u32;
@@ -203,6 +214,7 @@ pub(crate) enum HistoryResult {
     Undecided(Undecided),
     /// The clocks' errors could be hiding a violation.
     UncertainClocks,
+    MixedReleases,
     Violated {
         message: String,
         concerned: Vec<InstanceNumber>,
@@ -233,6 +245,9 @@ pub(crate) fn judge(
     clocks: &[MachineClock],
 ) -> HistoryResult {
     if let Some(other) = recorded.other_level {
+        if recorded.lacks_sessions {
+            return HistoryResult::MixedReleases;
+        }
         let (one, other) = (recorded.level.name(), other.name());
         return HistoryResult::invalid(format!(
             "some instances check it at the level `{one}`, and others at `{other}`"
@@ -438,6 +453,19 @@ mod tests {
     #[test]
     fn skew_excuses_a_stale_read_only_on_another_machine_and_within_the_uncertainty() {
         assert_eq!([is_violated(2, 119), is_violated(2, 121), is_violated(1, 101)], [false, true, true]);
+    }
+
+    #[test]
+    fn a_stored_operation_without_a_session_contradicts_no_level() {
+        let result = |session| {
+            let mut recorded = RecordedHistory::new(Model::Register, Level::Linearizable);
+            let read = Phase::Invoke { name: "read".into(), arguments: Vec::new() };
+            recorded.add(Duration::ZERO, 1, session, 1, read);
+            recorded.require_level(Level::Sequential);
+            judge("r", &recorded, Budget { steps: 10_000 }, &[])
+        };
+        assert!(matches!(result(None), HistoryResult::MixedReleases));
+        assert!(matches!(result(Some(Session::Thread(1))), HistoryResult::Violated { .. }));
     }
 
     /// The read is only provably stale by the clock of its own machine, which comes last.
