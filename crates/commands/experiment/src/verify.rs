@@ -49,9 +49,6 @@ pub struct VerifyArgs {
     no_progress: bool,
 }
 
-/// The exit status if another release or build got other results. `splay replay` uses the same.
-const STATUS_OTHER_MAKER: u8 = 9;
-
 /// Greatest relative difference between two computations of a metric.
 const TOLERANCE: f64 = 1e-9;
 
@@ -84,10 +81,9 @@ pub fn verify(args: &VerifyArgs, cli: &'static dyn CommandLine) -> Result<ExitCo
         }
         outcome => return outcome.map(ExitCode::from),
     }
-    print_status(&format!(
-        "{maker} made this archive, and a run is only promised to repeat with the SPLAY that made it; verify it with that one"
-    ));
-    Ok(ExitCode::from(STATUS_OTHER_MAKER))
+    Err(Failure::NotRepeated(format!(
+        "{maker} made this archive, and only the SPLAY that made a run promises to repeat it; verify the archive with that one"
+    )))
 }
 
 /// Repeats runs in the folder `temporary`, prints every difference, and returns the exit status.

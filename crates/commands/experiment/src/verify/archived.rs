@@ -80,7 +80,12 @@ impl Archived {
             let programs: BTreeSet<&str> =
                 self.rows.keys().filter_map(|run| self.cell(run, "program")).collect();
             let id_of = |run: &PlannedRun| {
-                programs.iter().map(|program| run.id(program)).find(|id| self.rows.contains_key(id))
+                // Two programs can run with the same options.
+                let equal_levels = |id: &String| {
+                    run.levels.iter().filter(|(name, level)| self.cell(id, name) == Some(level)).count()
+                };
+                let ids = programs.iter().map(|program| run.id(program));
+                ids.filter(|id| self.rows.contains_key(id)).max_by_key(equal_levels)
             };
             return loaded.planned.iter().map(id_of).collect();
         }
