@@ -94,7 +94,7 @@ fn a_run_with_varied_addresses_works_in_the_sandbox_and_replays() {
     splay(&workspace, "replay r");
 }
 
-/// The texts are those that release 0.7.0 hashed, so published seeds keep their rings.
+/// Pins the texts that are hashed, so that published seeds keep their rings.
 #[test]
 fn the_bundled_rings_keep_their_identifiers() {
     let workspace = Workspace::with(
