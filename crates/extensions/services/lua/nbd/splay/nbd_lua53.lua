@@ -20,10 +20,13 @@ local function results(ok, first, second, third)
   error(first, 0)
 end
 
--- Any error in the main chunk gets the hint, because that's where scripts check their interpreter.
-local function run()
-  local ok, message = host53("run")
-  if not ok then error(type(message) == "string" and message .. HINT or message, 0) end
+-- A script that checks its interpreter fails in its own words, so any error of one gets the hint.
+local function run(source)
+  local ok, message, errno = host53("run")
+  local checks_interpreter =
+    source:find "%f[%w]jit" or source:find "%f[%w]ffi" or source:find "_VERSION"
+  if not ok and checks_interpreter and type(message) == "string" then error(message .. HINT, 0) end
+  results(ok, message, errno)
 end
 
 local function extents(handle, count, offset)
@@ -63,7 +66,7 @@ function M.compile(source, name)
     local is_for_luajit = require("splay.nbd_luajit").compile(source, name)
     return nil, is_for_luajit and reason .. HINT or reason
   end
-  return { run = run, global = global, callback = callback }
+  return { run = function() run(source) end, global = global, callback = callback }
 end
 
 --- Frees a handle. This stands in for the `close` callback if the script has none.
