@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
-use encoding_rs::Encoding;
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use unicode_normalization::UnicodeNormalization;
 
 /// Files that users mistake for text, by their first bytes.
@@ -27,6 +27,10 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
     if text.contains('\0') {
         return Err("is not a text: it has bytes of value 0. If it's UTF-16, save it as UTF-8".to_owned());
     }
+    // A guess of any other encoding rests on too little text, and could silently garble a unit such as `µs`.
+    if ![UTF_8, UTF_16LE, UTF_16BE, WINDOWS_1252].contains(&encoding) {
+        return Err(format!("has an uncertain encoding, perhaps {}: save it as UTF-8", encoding.name()));
+    }
     if is_malformed {
         let line =
             1 + text.chars().take_while(|c| *c != char::REPLACEMENT_CHARACTER).filter(|c| *c == '\n').count();
@@ -43,7 +47,6 @@ pub fn decode_lossy(bytes: &[u8]) -> Cow<'_, str> {
 
 /// The detector is made for prose, and takes a table that repeats `µs` for Chinese. So it only sees the file up to the end of the first
 /// characters outside ASCII, which also keeps it fast, and is told to expect a Western language, as it would on a German site.
-/// It can still be wrong if those characters are an unusual pair in Windows-1252, such as a no-break space and `€`.
 fn guess(bytes: &[u8]) -> &'static Encoding {
     let start = Encoding::ascii_valid_up_to(bytes);
     let end = bytes[start..].iter().position(u8::is_ascii).map_or(bytes.len(), |length| start + length + 1);
@@ -59,8 +62,6 @@ pub(crate) fn composed(text: &str) -> Cow<'_, str> {
 
 #[cfg(test)]
 mod tests {
-    use encoding_rs::WINDOWS_1252;
-
     use super::*;
 
     #[test]
@@ -92,6 +93,17 @@ mod tests {
         }
         assert_eq!(decode(b"a\rb\r").unwrap(), "a\nb\n");
         assert_eq!(decode(b"").unwrap(), "");
+    }
+
+    #[test]
+    fn every_pair_of_characters_in_windows_1252_is_read_or_refused() {
+        for (one, other) in (0x80..=0xff).flat_map(|one| (0x80..=0xff).map(move |other| (one, other))) {
+            let bytes = [b"a,", &[one, other][..], b",5 \xb5s\n"].concat();
+            match decode(&bytes) {
+                Ok(text) => assert_eq!(text, WINDOWS_1252.decode(&bytes).0, "{bytes:?}"),
+                Err(error) => assert!(error.ends_with("save it as UTF-8"), "{error}"),
+            }
+        }
     }
 
     #[test]
