@@ -218,7 +218,9 @@ fn a_run_sees_the_work_that_its_command_has_left_to_an_earlier_run() {
 #[test]
 fn a_module_is_the_work_of_a_command_that_names_it() {
     for (command, loaded) in [("cp new.lua part.lua", "2"), ("sh make.sh", "1")] {
-        let workspace = Workspace::with(&format!("os.execute '{command}' print((require 'part'))"));
+        let workspace = Workspace::with(&format!(
+            "require 'part' package.loaded.part = nil os.execute '{command}' print((require 'part'))"
+        ));
         workspace.write("part.lua", "return 1");
         workspace.write("new.lua", "return 2");
         workspace.write("make.sh", "cp new.lua part.lua");
@@ -226,6 +228,14 @@ fn a_module_is_the_work_of_a_command_that_names_it() {
         assert_eq!(outcome.lines(), [loaded]);
         says(&outcome, "warning: part.lua changed");
     }
+}
+
+#[test]
+fn a_command_can_write_a_module_that_has_not_been_read() {
+    let workspace = Workspace::with("os.execute 'sh make.sh' print((require 'part'))");
+    workspace.write("part.lua", "return 1");
+    workspace.write("make.sh", "echo return 2 >part.lua");
+    assert_eq!(splay(&workspace, "sim app.lua").ended(0).lines(), ["2"]);
 }
 
 #[test]
