@@ -60,7 +60,7 @@ pub fn start(
         let start_us = wait_for_start(&context);
         counting.cpu_before_us.store(process_cpu_us(), Ordering::Relaxed);
         let usage_interval = context.lists().total().div_ceil(USAGES_PER_SECOND).max(1);
-        for second in 0.. {
+        for second in 0..=u32::MAX {
             let since = local_us().saturating_sub(start_us) % 1_000_000;
             std::thread::sleep(Duration::from_micros(1_000_000 - since));
             // If the queue is full, the next message has the totals.

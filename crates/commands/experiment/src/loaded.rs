@@ -352,8 +352,7 @@ fn keep_input(
     let ending = ending.unwrap_or_default();
     level.value = keep(&content, &ending, file.clone())?;
     // The copy of a script is in another folder, so it has to contain its traces.
-    let text =
-        Some(content).filter(|_| is_script).and_then(|content| splay_import::text::decode(&content).ok());
+    let text = if is_script { splay_import::text::decode(&content).ok() } else { None };
     let (text, place) = (text.unwrap_or_default(), file.unwrap_or_default());
     let mut script = Script::parse_for_job(&text).unwrap_or_default();
     let names = traces::names(&script);

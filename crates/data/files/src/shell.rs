@@ -173,7 +173,7 @@ fn patterns(command: &[u8]) -> Vec<PathBuf> {
 pub fn words_of(command: &[u8]) -> impl Iterator<Item = &Path> {
     let words = command.split(|byte| SHELL_SEPARATORS.contains(byte));
     // A name with spaces is in quotes.
-    let quoted = [b'"', b'\''].map(|quote| command.split(move |byte| *byte == quote).skip(1).step_by(2));
+    let quoted = b"\"'".map(|quote| command.split(move |byte| *byte == quote).skip(1).step_by(2));
     words
         .chain(quoted.into_iter().flatten())
         .filter(|word| !word.is_empty())

@@ -157,11 +157,11 @@ pub fn show(value: &[u8]) -> String {
         [b'i', digits @ .., b'e'] => String::from_utf8_lossy(digits).replace("inf", "math.huge"),
         [b'l', items @ .., b'e'] => table(split_items(items).into_iter().map(show).collect()),
         [b'd', entries @ .., b'e'] => {
-            let field = |entry: &[&[u8]]| match text(entry[0]) {
+            let field = |entry: &[&[u8]; 2]| match text(entry[0]) {
                 Some(name) if is_identifier(name) => format!("{} = {}", name.escape_ascii(), show(entry[1])),
                 _ => format!("[{}] = {}", show(entry[0]), show(entry[1])),
             };
-            table(split_items(entries).chunks_exact(2).map(field).collect())
+            table(split_items(entries).as_chunks().0.iter().map(field).collect())
         }
         _ => quote(text(value).unwrap_or(value)),
     }

@@ -461,7 +461,7 @@ mod tests {
             let mut recorded = RecordedHistory::new(Model::Register, Level::Linearizable);
             let read = Phase::Invoke { name: "read".into(), arguments: Vec::new() };
             recorded.add(Duration::ZERO, 1, session, 1, read);
-            recorded.require_level(Level::Sequential);
+            recorded.require_level(Level::Causal);
             judge("r", &recorded, Budget { steps: 10_000 }, &[])
         };
         assert!(matches!(result(None), HistoryResult::MixedReleases));

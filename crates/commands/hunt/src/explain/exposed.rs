@@ -79,7 +79,7 @@ impl Tree {
             Tree::Table(fields) => {
                 let fields =
                     fields.iter().flat_map(|((_, key), value)| [key.clone(), value.bytes()].concat());
-                [b'd'].into_iter().chain(fields).chain([b'e']).collect()
+                std::iter::once(b'd').chain(fields).chain(*b"e").collect()
             }
         }
     }

@@ -198,7 +198,7 @@ impl<'a> Table<'a> {
     /// Gives rows the cells of the first one, where their separator differs or is also a part of a date.
     fn align_rows(&mut self) {
         let width = self.rows[0].cells.len();
-        let header_width = Some(width).filter(|_| self.rows[0].has_only_names());
+        let header_width = self.rows[0].has_only_names().then_some(width);
         for row in &mut self.rows {
             if row.cells.len() == 1 && width > 2 {
                 let cells = Separator::of(row.text).split(row.text);

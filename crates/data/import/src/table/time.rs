@@ -38,8 +38,10 @@ fn date(cell: &str) -> Option<Timestamp> {
 /// Rewrites `20260301`, `202603011830` or `20260301183000` as ISO 8601.
 pub(crate) fn expand_compact(cell: &str) -> Option<String> {
     let is_compact = [8, 12, 14].contains(&cell.len()) && cell.bytes().all(|byte| byte.is_ascii_digit());
-    let full =
-        Some(format!("{cell:0<14}")).filter(|_| is_compact && ("1990".."2100").contains(&&cell[..4]))?;
+    if !is_compact || !("1990".."2100").contains(&&cell[..4]) {
+        return None;
+    }
+    let full = format!("{cell:0<14}");
     let [month, day, hours, minutes, seconds] = [4, 6, 8, 10, 12].map(|at| &full[at..at + 2]);
     Some(format!("{}-{month}-{day} {hours}:{minutes}:{seconds}", &full[..4]))
         .filter(|text| date(text).is_some())

@@ -49,8 +49,9 @@ impl Branches {
             let (from, to) = (graph.links()[link as usize].from, end(link));
             (from.min(to), from.max(to))
         });
-        for pair in by_ends.chunks_exact(2) {
-            (reverse[pair[0] as usize], reverse[pair[1] as usize]) = (pair[1], pair[0]);
+        for &[one, other] in by_ends.as_chunks().0 {
+            reverse[one as usize] = other;
+            reverse[other as usize] = one;
         }
 
         let mut degrees: Vec<usize> = (0..count).map(|vertex| graph.leaving(vertex).len()).collect();

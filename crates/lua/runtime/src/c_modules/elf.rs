@@ -21,7 +21,12 @@ fn number(file: &[u8], at: usize, bytes: usize) -> Option<usize> {
 /// Returns the offsets of a table's entries, and the strings that they refer to.
 fn entries(file: &[u8], (kind, entry_bytes): Table) -> Option<(Vec<usize>, &[u8])> {
     let headers = file.strip_prefix(b"\x7fELF\x02\x01").and(file.get(number(file, 0x28, 8)?..))?;
-    let mut headers = headers.chunks_exact(SECTION_HEADER_BYTES).take(number(file, 0x3c, 2)?);
+    let mut headers = headers
+        .as_chunks::<SECTION_HEADER_BYTES>()
+        .0
+        .iter()
+        .map(|header| &header[..])
+        .take(number(file, 0x3c, 2)?);
     let table = headers.clone().find(|header| number(header, 4, 4) == Some(kind))?;
     let strings = headers.nth(number(table, 0x28, 4)?)?;
     let start = number(table, 0x18, 8)?;

@@ -115,7 +115,7 @@ impl MarkCounts {
     /// Adds an index that is not marked.
     fn push(&mut self) {
         let number = self.sums.len() + 1;
-        let lowest = number & number.wrapping_neg();
+        let lowest = number.isolate_lowest_one();
         let parts = std::iter::successors(Some(1), |step| Some(step * 2)).take_while(|step| *step < lowest);
         let sum = parts.map(|step| self.sums[number - step - 1]).sum();
         self.sums.push(sum);
@@ -131,7 +131,7 @@ impl MarkCounts {
         let mut number = index + 1;
         while let Some(sum) = self.sums.get_mut(number - 1) {
             *sum = sum.wrapping_add_signed(by);
-            number += number & number.wrapping_neg();
+            number += number.isolate_lowest_one();
         }
     }
 

@@ -45,7 +45,7 @@ fn information_requests(data: &[u8]) -> Option<(&[u8], Vec<u16>)> {
     let count = u16_at(rest.get(..2)?, 0) as usize;
     let requests = &rest[2..];
     (requests.len() == count * 2)
-        .then(|| (name, requests.chunks_exact(2).map(|request| u16_at(request, 0)).collect()))
+        .then(|| (name, requests.as_chunks().0.iter().copied().map(u16::from_be_bytes).collect()))
 }
 
 /// Returns the name and the queries of the options about contexts.

@@ -299,7 +299,9 @@ fn set_option(stack: Stack) -> NativeResult {
         } else if stack.truth(5) {
             let data = &*stack.check_bytes(4)?;
             let mut filters: Vec<libc::sock_filter> = data
-                .chunks_exact(size_of::<libc::sock_filter>())
+                .as_chunks::<{ size_of::<libc::sock_filter>() }>()
+                .0
+                .iter()
                 .map(|filter| ptr::read_unaligned(filter.as_ptr().cast()))
                 .collect();
             let program = libc::sock_fprog { len: filters.len() as u16, filter: filters.as_mut_ptr() };
