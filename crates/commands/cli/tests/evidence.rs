@@ -354,7 +354,7 @@ fn only_the_nodes_of_a_check_have_to_come_back() {
 #[test]
 fn a_hunt_reports_its_weakest_run() {
     let workspace = Workspace::with(STORE);
-    let hunt = "hunt app.lua -n4 --latency=10ms -j1 --for=30s --kinds=partition --json --seeds";
+    let hunt = "hunt app.lua -n4 --latency=10ms -j1 --for=30s --kinds=partition --json --count";
     let report = |runs: u64| -> Value {
         serde_json::from_str(&splay(&workspace, &format!("{hunt} {runs} -- kind=history")).ended(0).out)
             .unwrap()

@@ -41,7 +41,7 @@ const HOTSTUFF_BUGS: &[Bug] = &[
 const HOTSTUFF: Subject = twinned("apps/hotstuff.lua", HOTSTUFF_BUGS);
 
 fn breaks_agreement(subject: &Subject, bug: &Bug) {
-    let (outcome, report) = subject.hunt(Some(bug), &["--seeds", MAX_RUNS]);
+    let (outcome, report) = subject.hunt(Some(bug), &["--count", MAX_RUNS]);
     let hit = &report["violation"];
     assert_eq!(outcome.status, Some(1), "{}: {outcome:#?}", bug.name);
     assert!(hit["name"] == "agreement" && hit["confirmed"] == true, "{hit:#}");
@@ -52,7 +52,7 @@ fn tolerates_exactly_one_twin(subject: Subject) {
     subject.bugs.iter().for_each(|bug| breaks_agreement(&subject, bug));
     subject.passes_long();
     let two_twins = Subject { words: &["-n", "4", "--twins", "2"], ..subject };
-    assert_eq!(two_twins.first_violation(None, &["--seeds", MAX_RUNS])["name"], "agreement");
+    assert_eq!(two_twins.first_violation(None, &["--count", MAX_RUNS])["name"], "agreement");
 }
 
 #[test]

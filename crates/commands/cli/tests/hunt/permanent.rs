@@ -26,7 +26,7 @@ fn recovers(subject: &Subject, check: &str) {
 }
 
 fn recovers_in(runs: u64, subject: &Subject, check: &str) {
-    let (outcome, report) = subject.hunt(None, &["--permanent", "--seeds", &runs.to_string()]);
+    let (outcome, report) = subject.hunt(None, &["--permanent", "--count", &runs.to_string()]);
     assert_eq!(outcome.status, Some(0), "{}: {outcome:#?}", subject.file);
     let checks = report["checks"].as_array().expect("a list of checks");
     assert!(checks.iter().any(|one| one["name"] == check && one["state"] == "held"), "{report:#}");
@@ -140,7 +140,7 @@ const RAFT_BUG: PermanentBug = PermanentBug {
 
 impl PermanentBug {
     fn words(&self) -> [&str; 5] {
-        ["--permanent", "--kinds", self.kind, "--seeds", MAX_RUNS]
+        ["--permanent", "--kinds", self.kind, "--count", MAX_RUNS]
     }
 
     fn is_found(&self) {

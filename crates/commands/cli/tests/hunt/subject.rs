@@ -266,7 +266,7 @@ impl Subject {
     /// Checks that this number of runs finds nothing, that each has a verdict, and that only known limits are left out.
     pub fn passes(&self, runs: u64) {
         let begun = cpu_seconds();
-        let (outcome, report) = self.hunt(None, &["--seeds", &runs.to_string()]);
+        let (outcome, report) = self.hunt(None, &["--count", &runs.to_string()]);
         let outcome = outcome.ended(0);
         assert_eq!(report["runs"], runs);
         assert_eq!(report["verdicts"], if self.is_judged { runs } else { 0 });
@@ -286,7 +286,7 @@ impl Subject {
 
     fn passes_with_bursty_loss(&self) {
         let runs = long_runs(self.long_runs / 4).to_string();
-        let (outcome, _) = self.hunt(None, &["--seeds", &runs, "--loss", "2%", "--loss-burst", "4"]);
+        let (outcome, _) = self.hunt(None, &["--count", &runs, "--loss", "2%", "--loss-burst", "4"]);
         assert_eq!(outcome.status, Some(0), "{}: {outcome:#?}", self.file);
     }
 
@@ -303,8 +303,8 @@ impl Subject {
     /// Checks that a declared fault alone breaks the program.
     pub fn shows_limit(&self, fault: &str) {
         let words: &[&str] = match fault.strip_suffix(":1") {
-            Some(kind) => &["--seeds", self.max_runs, "--kinds", kind, "--spare", "2-5"],
-            None => &["--seeds", self.max_runs, "--kinds", fault],
+            Some(kind) => &["--count", self.max_runs, "--kinds", kind, "--spare", "2-5"],
+            None => &["--count", self.max_runs, "--kinds", fault],
         };
         let hit = self.with(self.arguments_for_limits).first_violation(None, words);
         println!("| {} | {fault} | {} |", self.file, hit["run"]);
@@ -313,7 +313,7 @@ impl Subject {
     /// Returns the violation that a hunt must find, and prints a row for a table.
     fn finds(&self, bug: &Bug) -> Value {
         let (what, begun) = (bug.name, cpu_seconds());
-        let (outcome, report) = self.hunt(Some(bug), &["--seeds", self.max_runs]);
+        let (outcome, report) = self.hunt(Some(bug), &["--count", self.max_runs]);
         assert_eq!(outcome.status, Some(1), "{}, {what}: {outcome:#?}", self.file);
         let hit = &report["violation"];
         assert_eq!(hit["confirmed"], true, "{}, {what}: {hit:#}", self.file);

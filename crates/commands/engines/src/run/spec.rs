@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn only_instances_that_exist() {
-        let error = resolve(&["app.lua", "-n", "3", "--only", "2,4"]).unwrap_err();
+        let error = resolve(&["app.lua", "-n", "3", "--instance", "2,4"]).unwrap_err();
         assert_eq!(
             error.to_string(),
             "--instance names instance 4, but the run has only 3; -n sets their number"
