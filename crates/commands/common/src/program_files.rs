@@ -109,9 +109,14 @@ pub fn files_below(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     }
     let mut files = Vec::new();
     for entry in WalkDir::new(path).follow_links(true).sort_by_file_name() {
-        let entry = entry.map_err(|error| Failure::Folder { path: path.to_owned(), source: error.into() })?;
-        if !entry.file_type().is_dir() {
-            files.push(entry.into_path());
+        match entry {
+            Ok(entry) if entry.file_type().is_dir() => {}
+            Ok(entry) => files.push(entry.into_path()),
+            Err(error) => match error.path() {
+                // A link that leads nowhere mustn't hide the other files.
+                Some(link) if link.is_symlink() && !link.exists() => files.push(link.to_owned()),
+                _ => return Err(Failure::Folder { path: path.to_owned(), source: error.into() }),
+            },
         }
     }
     Ok(files)
@@ -139,6 +144,15 @@ pub fn read_data(path: &Path) -> Result<Vec<u8>, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_broken_link_is_listed_with_the_other_files() {
+        let folder = tempfile::tempdir().unwrap();
+        let [link, file] = ["a", "b"].map(|name| folder.path().join(name));
+        std::os::unix::fs::symlink("nowhere", &link).unwrap();
+        std::fs::write(&file, "").unwrap();
+        assert_eq!(files_below(folder.path()).unwrap(), [link, file]);
+    }
 
     #[test]
     fn modules_belong_to_the_program() {
