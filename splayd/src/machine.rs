@@ -3,7 +3,6 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use etcetera::{BaseStrategy, choose_base_strategy};
 use rustix::fs::{Access, access};
 use splay_drivers::system::addresses;
 
@@ -20,7 +19,7 @@ pub fn default_data_folder() -> PathBuf {
     let system = Path::new(SYSTEM_DATA_FOLDER);
     let nearest = system.ancestors().find(|folder| folder.exists());
     let is_writable = nearest.is_some_and(|folder| access(folder, Access::WRITE_OK).is_ok());
-    match choose_base_strategy().ok().and_then(|folders| folders.state_dir()) {
+    match xdg::BaseDirectories::new().state_home {
         Some(state) if !is_writable => state.join("splayd").join(host_name()),
         _ => system.to_owned(),
     }

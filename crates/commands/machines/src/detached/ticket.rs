@@ -38,7 +38,10 @@ pub struct Ticket {
 
 impl Ticket {
     pub fn folder() -> Result<PathBuf, Failure> {
-        let path = xdg::state_folder().unwrap_or_else(|| ".local/state".into()).join("splay/detached");
+        let Some(state) = xdg::state_folder() else {
+            return Err(Failure::Usage("detached commands need a home folder, or XDG_STATE_HOME".to_owned()));
+        };
+        let path = state.join("splay/detached");
         fs::create_dir_all(&path).map_err(|source| Failure::Write { path: path.clone(), source })?;
         Ok(path)
     }
