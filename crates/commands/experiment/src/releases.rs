@@ -4,7 +4,7 @@
 //! change. Those runs are recognized by their records instead. Every release has stored a run's seed, levels and command, and the
 //! command is compared with a planned run word by word, without being parsed. That works even if it has options that are gone.
 //!
-//! This module and [`upgrade`] are the only ones that know how releases differ.
+//! [`upgrade`] then gives their records today's form.
 
 pub mod upgrade;
 

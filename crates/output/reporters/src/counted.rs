@@ -9,29 +9,19 @@ pub const KINDS: &str = "kinds";
 
 pub const WIRE_BYTES: &str = "wire_bytes";
 
-/// What the machines of a run have reported.
-#[derive(Debug, Clone, Copy)]
-pub struct Reported {
-    pub kinds: bool,
-    pub drops: bool,
-    pub wire_bytes: bool,
-}
-
 /// The counts of a run, by the names that experiments give them.
-pub fn names(engine: Engine, reported: Reported) -> Vec<String> {
-    let mut names = ["messages", "bytes", "calls"].map(str::to_owned).to_vec();
-    names.extend(reported.wire_bytes.then(|| WIRE_BYTES.to_owned()));
-    names.extend(reported.kinds.then(|| KINDS.to_owned()));
-    if reported.drops {
-        let is_seen = |cause: &DropCause| match cause {
-            // The kernel doesn't tell the sender.
-            DropCause::Unreachable => engine == Engine::Simulator,
-            // Nor does a real network.
-            DropCause::Loss => engine != Engine::Testbed,
-            _ => true,
-        };
-        names.extend(DropCause::ALL.iter().all(is_seen).then(|| "drops".to_owned()));
-        names.extend(DropCause::ALL.into_iter().filter(is_seen).map(DropCause::metric));
+pub fn names(engine: Engine) -> Vec<String> {
+    let mut names = ["messages", "bytes", "calls", WIRE_BYTES, KINDS].map(str::to_owned).to_vec();
+    let is_seen = |cause: &DropCause| match cause {
+        // The kernel doesn't tell the sender.
+        DropCause::Unreachable => engine == Engine::Simulator,
+        // Nor does a real network.
+        DropCause::Loss => engine != Engine::Testbed,
+        _ => true,
+    };
+    if DropCause::ALL.iter().all(is_seen) {
+        names.push("drops".to_owned());
     }
+    names.extend(DropCause::ALL.into_iter().filter(is_seen).map(DropCause::metric));
     names
 }

@@ -18,7 +18,6 @@ use splay_report::status::{
 use splay_report::{CheckReport, Engine, InstanceNumber, ResourceUsage};
 
 use crate::check_results::{CheckResults, Violation};
-use crate::counted::Reported;
 use crate::kinds::MessageKinds;
 use crate::machines::{MachineClock, Outage};
 use crate::measures::Measures;
@@ -371,10 +370,6 @@ impl RunState {
             *counts.entry(label).or_insert(0) += 1;
         }
         counts
-    }
-
-    pub fn reported(&self) -> Reported {
-        Reported { kinds: true, drops: true, wire_bytes: true }
     }
 
     /// Usage of all instances together.

@@ -68,9 +68,7 @@ impl Reporter for TrafficFile {
                 }
             }
         }
-        if run_state.reported().wire_bytes {
-            self.results.write(WIRE_NAME, wire.as_bytes())?;
-        }
+        self.results.write(WIRE_NAME, wire.as_bytes())?;
         self.results.write(DROPS_NAME, drops.as_bytes())?;
         Ok(self.results.write(NAME, text.as_bytes())?)
     }

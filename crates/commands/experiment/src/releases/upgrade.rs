@@ -13,7 +13,7 @@ use splay_engines::sim::spec::LuaStates;
 use splay_model::churn::{ChurnTrace, NodeSession};
 use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::host::HOSTS_FILE;
-use splay_reporters::counted::{Reported, WIRE_BYTES, names};
+use splay_reporters::counted::{KINDS, WIRE_BYTES, names};
 use splay_reporters::results::{ReadError, read_if_present};
 use splay_reporters::summary::Summary;
 use splay_reporters::{counters, traffic};
@@ -87,8 +87,14 @@ fn counted(folder: &Path, summary: &Summary) -> Vec<String> {
         (false, None) => splay_report::Engine::Local,
         (false, Some(_)) => splay_report::Engine::Testbed,
     };
-    let drops = folder.join(format!("{}.gz", traffic::DROPS_NAME)).exists();
-    names(engine, Reported { kinds: summary.messages.is_some(), drops, wire_bytes: false })
+    let has_drops = folder.join(format!("{}.gz", traffic::DROPS_NAME)).exists();
+    let mut counted = names(engine);
+    counted.retain(|name| match name.as_str() {
+        WIRE_BYTES => false,
+        KINDS => summary.messages.is_some(),
+        name => has_drops || !name.starts_with("drops"),
+    });
+    counted
 }
 
 /// The mean number of live nodes in a run with churn of a release up to 0.3.0.

@@ -16,7 +16,6 @@ use splay_report::event::{StopCause, UsageFields};
 use splay_report::{EndReason, MessageCounts, ResourceUsage};
 
 use super::abridged::AbridgedSummary;
-use crate::counted::Reported;
 use crate::machines::{MachineClock, Outage};
 use crate::results::{self, ReadError};
 use crate::run_state::first_line;
@@ -113,16 +112,18 @@ impl Summary {
 pub struct Usage {
     #[serde(flatten)]
     pub fields: UsageFields,
-    /// `None`: some machine doesn't count them.
+    /// `None`: the release that made the run didn't count them.
     pub sent_messages: Option<u64>,
     pub wire_bytes: Option<u64>,
 }
 
 impl Usage {
-    pub(super) fn of(usage: &ResourceUsage, reported: Reported) -> Usage {
-        let [sent_messages, wire_bytes] =
-            [usage.sent_messages, usage.wire_bytes].map(|count| reported.wire_bytes.then_some(count));
-        Usage { fields: usage.into(), sent_messages, wire_bytes }
+    pub(super) fn of(usage: &ResourceUsage) -> Usage {
+        Usage {
+            fields: usage.into(),
+            sent_messages: Some(usage.sent_messages),
+            wire_bytes: Some(usage.wire_bytes),
+        }
     }
 }
 
