@@ -70,19 +70,6 @@ pub struct Value {
     pub text: String,
 }
 
-impl Value {
-    /// The value as people read it. The `kind` of a function with several results ends after the first one, and the others
-    /// begin the `text`, because `splay doc --json` was released so.
-    pub fn with_whole_type(&self) -> Value {
-        let (mut kind, mut text) = (self.kind.clone(), self.text.as_str());
-        while kind.ends_with(',') && !text.is_empty() {
-            let (result, rest) = text.split_once(' ').unwrap_or((text, ""));
-            (kind, text) = (format!("{kind} {result}"), rest);
-        }
-        Value { name: self.name.clone(), kind, text: text.to_owned() }
-    }
-}
-
 impl Text {
     /// The first sentence, without its full stop.
     pub fn summary(&self) -> String {
@@ -362,8 +349,8 @@ return M
         let source = "local M\n---@param f fun(): any, string?, any what to call\n\
                       ---@return fun(): table?, string?\nfunction M.g(f) end";
         let entry = parse(&format!("--- About.\n{source}")).entries.remove(0);
-        assert_eq!(entry.params[0].with_whole_type(), value("f", "fun(): any, string?, any", "what to call"));
-        assert_eq!(entry.returns[0].with_whole_type(), value("", "fun(): table?, string?", ""));
+        assert_eq!(entry.params[0], value("f", "fun(): any, string?, any", "what to call"));
+        assert_eq!(entry.returns[0], value("", "fun(): table?, string?", ""));
     }
 
     #[test]

@@ -208,10 +208,9 @@ fn fields(catalogue: &[Named], name: &str) -> Vec<String> {
             {
                 let field = class.fields.iter().find(|field| field.name.trim_end_matches('?') == last);
                 texts.extend(field.map(|field| {
-                    let field = field.with_whole_type();
                     let mut text = format!("{}.{}   (objects of {module_name})\n\n", class.name, field.name);
                     prose(&mut text, std::slice::from_ref(&field.text));
-                    let value = Value { kind: field.kind, ..Value::default() };
+                    let value = Value { kind: field.kind.clone(), ..Value::default() };
                     write!(text, "\nType\n{}", two_columns("  ", [row(&value)])).expect("to a string");
                     append_details(&mut text, &kind.about);
                     text
@@ -301,10 +300,9 @@ fn append_details(text: &mut String, about: &Text) {
 }
 
 fn row(value: &Value) -> (String, String) {
-    let value = value.with_whole_type();
     let left = [value.name.as_str(), value.kind.as_str()].map(str::trim);
     let left = left.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": ");
-    (left, value.text)
+    (left, value.text.clone())
 }
 
 /// Appends lines unchanged.

@@ -125,7 +125,7 @@ fn split_type(text: &str) -> (&str, &str) {
             (None, b' ') if depth == 0 => {
                 let before = text[..at].trim_end();
                 let after = text[at..].trim_start();
-                if !before.ends_with(['|', ':']) && !after.starts_with('|') {
+                if !before.ends_with(['|', ':', ',']) && !after.starts_with('|') {
                     return (before, after);
                 }
             }

@@ -91,7 +91,7 @@ fn index(catalogue: &[Named]) -> String {
          Times are in seconds, and sizes are in bytes. A node is either a [node value](../messages.md#nodes-as-values)\n\
          or a table such as `{ip = \"127.0.0.1\", port = 20000}`. Any function that takes an address and a port also\n\
          accepts a node instead. Unless its page says otherwise, a function that fails returns `nil, \"reason\"`.\n\
-         [Errors](../errors.md) explains the reasons. Anything added after release 0.1 is marked with its release.\n\n\
+         [Errors](../errors.md) explains the reasons.\n\n\
          The examples are run as tests. In an example, `-->` introduces an expression's result:\n\n\
          | after `-->` | meaning |\n|---|---|\n\
          | `e.g.` | a result that differs from run to run |\n\
@@ -226,7 +226,7 @@ fn section(text: &mut String, module_name: &str, entry: &Entry) {
 fn shape(name: &str, entry: &Entry) -> String {
     let parameters = entry.parameters.iter().flatten().map(|parameter| {
         let param = entry.params.iter().find(|param| param.name.trim_end_matches('?') == parameter);
-        let Some(Value { name, kind, .. }) = param.map(Value::with_whole_type) else {
+        let Some(Value { name, kind, .. }) = param.cloned() else {
             return parameter.clone();
         };
         if param.is_some_and(|param| param.kind != kind) {
@@ -239,7 +239,6 @@ fn shape(name: &str, entry: &Entry) -> String {
     let returns: Vec<String> = entry
         .returns
         .iter()
-        .map(Value::with_whole_type)
         .map(|Value { name, kind, .. }| if name.is_empty() { kind } else { format!("{name}: {kind}") })
         .collect();
     let results = if returns.is_empty() { String::new() } else { format!(" -> {}", returns.join(", ")) };
@@ -254,7 +253,7 @@ fn fails(text: &mut String, about: &Text) {
 
 /// Leaves out the values that have no description, since the signature already gives their names and types.
 fn described(values: &[Value]) -> Vec<Value> {
-    values.iter().filter(|value| !value.with_whole_type().text.is_empty()).cloned().collect()
+    values.iter().filter(|value| !value.text.is_empty()).cloned().collect()
 }
 
 /// Appends a table of names, types and meanings.
@@ -263,7 +262,7 @@ fn values(text: &mut String, title: &str, values: &[Value]) {
         return;
     }
     writeln!(text, "| {title} | type | description |\n|---|---|---|").expect("to a string");
-    for value in values.iter().map(Value::with_whole_type) {
+    for value in values {
         let code = |part: &str| if part.is_empty() { String::new() } else { format!("`{}`", cell(part)) };
         writeln!(text, "| {} | {} | {} |", code(&value.name), code(&value.kind), cell(&value.text))
             .expect("to a string");
