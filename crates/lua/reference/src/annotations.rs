@@ -4,6 +4,8 @@
 mod line;
 mod text;
 
+pub(crate) use line::has_several_results;
+
 pub use text::{Example, Text};
 
 /// The documentation of a module.

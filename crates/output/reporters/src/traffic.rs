@@ -49,7 +49,7 @@ impl Reporter for TrafficFile {
         Ok(())
     }
 
-    fn finish(&mut self, run_state: &RunState) -> Result<(), ReporterError> {
+    fn finish(&mut self, _: &RunState) -> Result<(), ReporterError> {
         let (mut text, mut drops) = (format!("{COLUMNS}\n"), format!("{DROPS_COLUMNS}\n"));
         let mut wire = format!("{WIRE_COLUMNS}\n");
         for ((group, kind), seconds) in &mut self.counts {

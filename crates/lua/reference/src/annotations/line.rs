@@ -89,9 +89,15 @@ fn list(parameters: &str) -> Vec<String> {
 pub fn named_value(text: &str) -> Value {
     let (name, rest) = text.split_once(' ').unwrap_or((text, ""));
     let (kind, text) = split_type(rest.trim_start());
-    let optional = name.ends_with('?') || kind.ends_with('?');
+    let optional_kind = kind.strip_suffix('?').filter(|kind| !has_several_results(kind));
+    let optional = name.ends_with('?') || optional_kind.is_some();
     let name = format!("{}{}", name.trim_end_matches('?'), if optional { "?" } else { "" });
-    Value { name, kind: kind.trim_end_matches('?').to_owned(), text: meaning(text) }
+    Value { name, kind: optional_kind.unwrap_or(kind).to_owned(), text: meaning(text) }
+}
+
+/// Whether a type ends in a function with several results. A final `?` then belongs to the last of them.
+pub fn has_several_results(kind: &str) -> bool {
+    !kind.starts_with('(') && kind.rsplit_once("): ").is_some_and(|(_, results)| results.contains(", "))
 }
 
 /// Parses `TYPE NAME MEANING`, or `TYPE # MEANING` without a name.
@@ -99,8 +105,6 @@ pub fn result_value(text: &str) -> Value {
     let (kind, rest) = split_type(text);
     let (name, text) = match rest.strip_prefix('#') {
         Some(text) => ("", text),
-        // Further results of a function follow.
-        None if kind.ends_with(',') => ("", rest),
         None => rest.split_once(' ').unwrap_or((rest, "")),
     };
     Value { name: name.to_owned(), kind: kind.to_owned(), text: meaning(text) }

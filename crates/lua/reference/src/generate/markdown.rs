@@ -226,10 +226,11 @@ fn section(text: &mut String, module_name: &str, entry: &Entry) {
 fn shape(name: &str, entry: &Entry) -> String {
     let parameters = entry.parameters.iter().flatten().map(|parameter| {
         let param = entry.params.iter().find(|param| param.name.trim_end_matches('?') == parameter);
-        let Some(Value { name, kind, .. }) = param.cloned() else {
+        let Some(Value { name, kind, .. }) = param else {
             return parameter.clone();
         };
-        if param.is_some_and(|param| param.kind != kind) {
+        // A callback's second result would look like the next parameter.
+        if crate::annotations::has_several_results(kind) {
             format!("{name}: ({kind})")
         } else {
             format!("{name}: {kind}")
@@ -239,7 +240,9 @@ fn shape(name: &str, entry: &Entry) -> String {
     let returns: Vec<String> = entry
         .returns
         .iter()
-        .map(|Value { name, kind, .. }| if name.is_empty() { kind } else { format!("{name}: {kind}") })
+        .map(
+            |Value { name, kind, .. }| if name.is_empty() { kind.clone() } else { format!("{name}: {kind}") },
+        )
         .collect();
     let results = if returns.is_empty() { String::new() } else { format!(" -> {}", returns.join(", ")) };
     format!("{name}({}){results}", parameters.join(", "))
