@@ -26,7 +26,7 @@ const CHOICES: [&[&str]; 18] = [
     &["", "duplicate=0.2"],
     &["", "bandwidth=100kbps"],
     &["", "queueing=fifo", "queue=2"],
-    &["", "port=99"],
+    &["", "first_port=99"],
     &["", "list_type=random"],
     &["", "list_size=2"],
     &["", "groups=a=2,b=25%:up=50kbps", "groups=a=2:cores=3"],

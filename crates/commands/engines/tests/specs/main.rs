@@ -213,6 +213,13 @@ fn released_options() -> impl Iterator<Item = (Vec<String>, Value)> {
         while let Some(at) = words.iter().position(|word| word == "--seeding" || word == "--tcp") {
             words.drain(at..at + 2);
         }
+        for word in &mut words {
+            match word.as_str() {
+                "--port" => *word = "--first-port".to_owned(),
+                "--runs" => *word = "--results".to_owned(),
+                _ => {}
+            }
+        }
         (words, options)
     })
 }

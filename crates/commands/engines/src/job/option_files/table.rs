@@ -119,6 +119,11 @@ mod tests {
     }
 
     #[test]
+    fn the_slice_can_be_given_as_in_a_submission() {
+        assert_eq!(read("[limits]\nslice_milliseconds = 1900").unwrap().limits.slice_milliseconds, 1900);
+    }
+
+    #[test]
     fn every_field_has_a_key() {
         let asked = serde_json::to_value(Submission::default()).unwrap();
         let mut names: Vec<String> = Vec::new();
@@ -128,7 +133,7 @@ mod tests {
                 _ => names.push(name.clone()),
             }
         }
-        let direct = ["near", "udp_drop_per_million"];
+        let direct = ["near", "udp_drop_per_million", "slice_milliseconds"];
         for name in names.iter().filter(|name| !direct.contains(&name.as_str())) {
             assert!(super::super::keys().contains(&name.as_str()), "{name}");
         }
