@@ -14,13 +14,11 @@ use splay_model::host::HOSTS_FILE;
 use splay_reporters::results::{ReadError, read_if_present};
 use splay_reporters::summary::SUMMARY;
 
-use crate::parts::TABLES;
-use crate::releases::upgrade::check_without_checksums;
+use crate::parts::{OPTIONS, TABLES};
 use crate::row::RunRecord;
+use crate::upgrade::check_without_checksums;
 
 pub const CHECKSUMS: &str = "crc32.json";
-
-pub const OPTIONS: &str = "options.json";
 
 /// The content of [`CHECKSUMS`], for a run that is about to be stored.
 pub fn checksums(folder: &Path) -> Result<BTreeMap<String, u32>, ReadError> {

@@ -17,7 +17,7 @@ use crate::engine::Engine;
 use crate::evaluation::evaluate;
 use crate::factor::{Factor, Role, Setting};
 use crate::file::Experiment;
-use crate::plan::{Machines, PlannedRun, all_runs, check_size};
+use crate::plan::{INPUTS, Machines, PlannedRun, SENT_FILE, all_runs, check_size};
 use crate::plot::Plot;
 use crate::program::{self, Programs};
 use crate::provenance::Build;
@@ -28,12 +28,6 @@ use crate::store::Store;
 use crate::task::Task;
 use crate::variant::Variant;
 use crate::{FileArgs, check};
-
-/// Folder within the store of files that runs read.
-pub const INPUTS: &str = "inputs/";
-
-/// The option of a testbed that sends a file or a folder with the program.
-pub const SENT_FILE: &str = "file";
 
 /// See the module.
 pub struct Loaded {

@@ -15,7 +15,7 @@ use crate::engine::Engine;
 use crate::loaded::Loaded;
 use crate::plan::{Machines, PlannedRun};
 use crate::provenance::RELEASE;
-use crate::releases::numbers;
+use crate::provenance::numbers;
 use crate::row::RunRecord;
 use crate::selection::Selection;
 use crate::{FileArgs, RunOptions, StoredRuns};

@@ -18,6 +18,8 @@ use splay_reporters::{counters, traffic};
 use crate::faults::{self, FaultTime};
 use crate::sessions::{self, Session};
 
+pub const OPTIONS: &str = "options.json";
+
 /// The load of each instance, from the summary of the run.
 pub const INSTANCES: &str = "instances.csv";
 

@@ -17,6 +17,12 @@ use crate::program::{Program, Programs};
 use crate::provenance::RELEASE;
 use crate::task::Task;
 
+/// Folder within the store of files that runs read.
+pub const INPUTS: &str = "inputs/";
+
+/// The option of a testbed that sends a file or a folder with the program.
+pub const SENT_FILE: &str = "file";
+
 /// Every command holds all planned runs in memory, and each stored run takes a folder. A file that asks for more has a mistake.
 const MAX_RUNS: u64 = 250_000;
 

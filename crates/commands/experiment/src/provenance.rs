@@ -11,6 +11,11 @@ use crate::row::RunRecord;
 
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
+/// The numbers of a release, which sort in the order of publication.
+pub fn numbers(release: &str) -> Vec<u32> {
+    release.split('.').map_while(|number| number.parse().ok()).collect()
+}
+
 /// The SPLAY that is running.
 #[derive(Debug, Default)]
 pub struct Build {

@@ -1,5 +1,7 @@
 //! The folder of an experiment: a folder for each run, written aside and renamed when whole.
 
+mod releases;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -15,11 +17,11 @@ use splay_reporters::results::{self, ReadError};
 
 use crate::integrity;
 use crate::plan::PlannedRun;
-use crate::provenance::{Build, RELEASE};
-use crate::releases::upgrade::upgrade;
-use crate::releases::{OtherReleases, numbers};
+use crate::provenance::{Build, RELEASE, numbers};
 use crate::row::RunRecord;
 use crate::session::Session;
+use crate::upgrade::upgrade;
+use releases::OtherReleases;
 
 /// The folder of an experiment.
 #[derive(Debug)]

@@ -12,6 +12,7 @@ const ALTERNATIVES: &[(&[&str], &[&str])] = &[
     ),
     (&["port", "base-port"], &["first-port"]),
     (&["time", "duration", "timeout", "time-limit", "max-time", "limit", "seconds"], &["for"]),
+    (&["only"], &["instance", "rows"]),
     (&["runs"], &["count", "results"]),
     (&["output", "out", "results"], &["results", "output"]),
     (&["threads", "cpus"], &["workers"]),

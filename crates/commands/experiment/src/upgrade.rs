@@ -18,10 +18,9 @@ use splay_reporters::results::{ReadError, read_if_present};
 use splay_reporters::summary::Summary;
 use splay_reporters::{counters, traffic};
 
-use super::numbers;
 use crate::engine::{Engine, Mode};
-use crate::integrity::OPTIONS;
-use crate::parts::{INSTANCES, TABLES};
+use crate::parts::{INSTANCES, OPTIONS, TABLES};
+use crate::provenance::numbers;
 use crate::row::{DEFINITIONS, RunRecord};
 use crate::{metrics, parts};
 

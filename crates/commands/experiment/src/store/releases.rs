@@ -4,9 +4,7 @@
 //! change. Those runs are recognized by their records instead. Every release has stored a run's seed, levels and command, and the
 //! command is compared with a planned run word by word, without being parsed. That works even if it has options that are gone.
 //!
-//! [`upgrade`] then gives their records today's form.
-
-pub mod upgrade;
+//! [`crate::upgrade`] then gives their records today's form.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,11 +16,11 @@ use splay_engines::report::loaded_program::{program_hash, sha256};
 use splay_model::departure::{Cause, Departure};
 use splay_reporters::summary::SUMMARY;
 
-use crate::loaded::{INPUTS, SENT_FILE};
-use crate::plan::PlannedRun;
+use super::Store;
+use crate::plan::{INPUTS, PlannedRun, SENT_FILE};
 use crate::program::file_name;
+use crate::provenance::numbers;
 use crate::row::RunRecord;
-use crate::store::Store;
 
 /// Options that are gone. Users have to remove them from the file before `run` accepts it, and the stored runs still match then.
 const REMOVED_OPTIONS: [&str; 3] = ["--only", "--seeding", "--tcp"];
@@ -35,11 +33,6 @@ const RENAMED_OPTIONS: [(&str, &str, &str); 5] = [
     ("--port", "--first-port", ""),
     ("--slice-milliseconds", "--slice", "ms"),
 ];
-
-/// The numbers of a release, which sort in the order of publication.
-pub fn numbers(release: &str) -> Vec<u32> {
-    release.split('.').map_while(|number| number.parse().ok()).collect()
-}
 
 /// What a stored run must have in common with a planned one.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -155,7 +148,9 @@ impl OtherReleases {
         for stored in found {
             let mut record = stored.record.clone();
             for option in stored.removed_options.difference(&removed) {
-                let text = format!("it was measured with {option}, which the experiment's file doesn't set");
+                let text = format!(
+                    "it was measured with {option}, which the experiment's file doesn't set; set it again before you pack these runs"
+                );
                 record.departures.push(Departure::warning(Cause::Request, text));
             }
             records.push(record);
