@@ -413,6 +413,18 @@ mod tests {
     }
 
     #[test]
+    fn an_emulation_is_accepted_up_to_its_limits() {
+        let checked = |name_bytes: usize, cores: u32| {
+            let mut submission = Submission::default();
+            submission.emulation.group_cores = [("a".repeat(name_bytes), cores)].into();
+            check_submission(&submission)
+        };
+        assert_eq!(checked(130_000, 1024), Ok(()));
+        assert!(checked(131_072, 1024).unwrap_err().starts_with("submission.emulation (bytes): "));
+        assert!(checked(1, 1025).unwrap_err().ends_with("cores, not 1025"));
+    }
+
+    #[test]
     fn splayds_get_one_way_milliseconds() {
         let topology = Some("from;to;rtt (us)\na;b;9000\nb;a;30000\n".to_owned());
         let submission = Submission { topology, ..Submission::default() };
