@@ -162,7 +162,8 @@ fn periods(mut seen: Vec<Observed>, last: Duration) -> Vec<Period> {
         match one {
             Observed::Up(at) => match previous {
                 Some((_, None)) => {}
-                Some((_, Some(end))) if *end >= at => {}
+                Some((_, end)) if *end == Some(at) => *end = None,
+                Some((_, Some(end))) if *end > at => {}
                 _ => periods.push((at, None)),
             },
             Observed::Down(at) => {
@@ -185,7 +186,7 @@ fn periods(mut seen: Vec<Observed>, last: Duration) -> Vec<Period> {
 }
 
 /// Cuts periods to the window and scales them. Sessions and gaps that become shorter than a millisecond are
-/// left out. `with_end`: a stop at the end of the window counts.
+/// left out. `with_end`: a start or a stop at the end of the window counts.
 fn cut(
     periods: &[Period],
     from: Duration,
@@ -194,9 +195,10 @@ fn cut(
     scaled: impl Fn(Duration) -> Duration,
 ) -> Vec<NodeSession> {
     let mut sessions: Vec<NodeSession> = Vec::new();
+    let is_within = |at: Duration| at < to || with_end && at == to;
     for &(begin, end) in periods {
-        let end = end.filter(|&end| end < to || with_end && end == to);
-        if end.is_some_and(|end| end <= from) || begin >= to && begin > from {
+        let end = end.filter(|&end| is_within(end));
+        if end.is_some_and(|end| end <= from) || begin > from && !is_within(begin) {
             continue;
         }
         let start = scaled(begin.max(from));
@@ -232,7 +234,7 @@ mod tests {
         let measured = parse(MEASURED).unwrap();
         assert_eq!((measured.nodes(), measured.length()), (4, S(2000)));
         // c is up only at the last moment, d never.
-        assert_eq!(trace(&TraceSelection::default()), "0 600 1200\n300 1800\n");
+        assert_eq!(trace(&TraceSelection::default()), "0 600 1200\n300 1800\n2000\n");
     }
 
     fn whole(text: &str) -> String {
@@ -245,6 +247,46 @@ mod tests {
         assert_eq!(whole("a,0,up\nb,0,up\na,40,down\nb,90,down\n"), "0 40\n0 90\n");
         // The end of a period that lasts as long as the measurement is unknown.
         assert_eq!(whole("a 0 40\nb 0 90\n"), "0 40\n0\n");
+    }
+
+    #[test]
+    fn every_node_ends_in_the_state_of_its_last_observation() {
+        assert_eq!(whole("a,0,up\nb,0,up\nb,30,down\nb,90,up\n"), "0\n0 30 90\n");
+        assert_eq!(whole("a,0,up\na,30,down\na,30,up\nb,0,up\nb,90,down\n"), "0\n0 90\n");
+        for seed in 0..50 {
+            let mut random = splay_model::seed::SplitMix64::new(seed);
+            let (mut text, mut live) = ("node,time,state\nfirst,0,up\n".to_owned(), 1);
+            for node in 0..5 {
+                let states = [0, 10, 20, 30].map(|at| (at, random.below(2) == 1));
+                for (at, is_up) in states {
+                    text += &format!("n{node},{at},{}\n", if is_up { "up" } else { "down" });
+                }
+                live += u32::from(states[3].1);
+            }
+            let trace = parse(&text).unwrap().trace(&TraceSelection::default()).unwrap();
+            assert_eq!(trace.population(S(31)), live, "seed {seed}: {text}");
+        }
+    }
+
+    #[test]
+    fn comments_can_give_the_times_of_probes() {
+        for (first, second, third) in [
+            (
+                "Timestamp of probe: 1100000000",
+                "Timestamp of probe: 1100001200",
+                "Timestamp of probe: 1100002400",
+            ),
+            ("time 0", "time 1200", "time 2400"),
+            ("date: 2003-01-15 10:00:00", "date: 2003-01-15 10:20:00", "date: 2003-01-15 10:40:00"),
+        ] {
+            let text = format!(
+                "# Hosts: 2\n# {first}\n\n17\t192.0.2.17\t1\n4\tXX.XX.XX.XX\t0\n\n\
+                 # {second}\n17\tXX.XX.XX.XX\t0\n4\t198.51.100.4\t1\n\
+                 # {third}\n17\t192.0.2.99\t1\n4\t198.51.100.4\t1\n"
+            );
+            assert_eq!(whole(&text), "0 1200 2400\n1200\n", "{text}");
+        }
+        assert_eq!(whole("# time: 5\na 0 up\n# time: 9\na 60 down\n"), "0 60\n", "the rows' own times win");
     }
 
     #[test]

@@ -44,9 +44,6 @@ fn programs_write_measurements_in_their_ways() {
         "node,start,duration (min)\na,0,1\na,90,00:00:10\nb,30,PT1M10S\n",
         "node;start;dauer\na;01.03.2026 18:30:00;60\na;01.03.2026 18:31:30;10\nb;01.03.2026 18:30:30;70\n",
         "sep=,\nnode,start,duration\na,0,6.000000e+01\na,90,1.000000e+01\nb,30,7.000000e+01\n",
-        "host,down_from,down_to\na,60,90\nb,0,30\nb,100,101\n",
-        "node,failure_time,repair_time\na,60,90\nb,0,30\nb,100,101\n",
-        "node,outage_start,downtime\na,60,30\nb,0,30\nb,100,1\n",
         "node,time,down\na,0,0\na,60,1\na,90,0\nb,0,1\nb,30,0\nb,100,1\n",
         "Time,node1,node2,\n0,1.0e+00,0.0e+00,\n30,1,1,\n60,0,1,\n90,1,1,\n100,1,0,\n",
         "Time,n1,n2\n0,1,0\n30,1,1\n60,0,1\n90,1,1\n100,1,0\n",
@@ -60,7 +57,6 @@ fn programs_write_measurements_in_their_ways() {
         "id,monitor_id,status,time\n1,7,1,0\n2,8,1,30\n3,7,0,60\n4,7,1,90\n5,8,0,100\n",
         "date,time,host,status\n2026-03-01,8:00:00,a,up\n2026-03-01,8:01:00,a,down\n2026-03-01,8:01:30,a,up\n\
          2026-03-01,8:00:30,b,up\n2026-03-01,8:01:40,b,down\n",
-        "node,start,downtime\na,60,30\nb,0,30\nb,100,1\n",
         "node,start,duration\na,0.75,0.0006944444\na,0.7510416667,0.0001157407\nb,0.7503472222,0.0008101852\n",
         "event_id\tcomponent_id\tnode_id\tplatform_id\tnode_name\tevent_type\tevent_start_time\tevent_stop_time\tevent_end_reason\n\
          0\t0\t7\t1\tn7\t1\t5000\t5060\t8000\n1\t0\t7\t1\tn7\t0\t5060\t5090\t22\n2\t0\t7\t1\tn7\t1\t5090\t5100\t8000\n\
@@ -72,6 +68,14 @@ fn programs_write_measurements_in_their_ways() {
         assert_eq!(lines[0], "0 60 90", "{text}");
         // The end of a period that lasts as long as the measurement is unknown.
         assert!(["30 100", "30"].contains(&lines[1].as_str()) && lines.len() == 2, "{text}: {lines:?}");
+    }
+    for text in [
+        "host,down_from,down_to\na,60,90\nb,0,30\nb,100,101\n",
+        "node,failure_time,repair_time\na,60,90\nb,0,30\nb,100,101\n",
+        "node,outage_start,downtime\na,60,30\nb,0,30\nb,100,1\n",
+        "node,start,downtime\na,60,30\nb,0,30\nb,100,1\n",
+    ] {
+        assert_eq!(trace(text), ["0 60 90", "30 100 101"], "{text}");
     }
 }
 
@@ -286,7 +290,7 @@ fn titles_and_headers_decide_units_and_directions() {
             "host,time,status\na,20260301100000,up\na,20260301110000,down\na,20260301120000,up\na,20260301130000,up\n",
             &["0 3600 7200"],
         ),
-        ("Rechner;Ausfall von;Ausfall bis\nb;0;10\na;60;120\nb;150;200\n", &["0 60 120", "10 150"]),
+        ("Rechner;Ausfall von;Ausfall bis\nb;0;10\na;60;120\nb;150;200\n", &["0 60 120", "10 150 200"]),
         ("time,a,total\n0,1,1\n60,0,0\n90,1,1\n99,1,1\n", &["0 60 90"]),
     ] {
         assert_eq!(trace(text), expected, "{text}");
@@ -337,7 +341,7 @@ fn options_read_any_table() {
             UptimeOptions { end: name("p"), duration: name("q"), duration_unit: Some(60.0), ..none() },
         ),
         (
-            "node,start,end,state\nb,0,180,DOWN\na,60,180,DOWN\nb,180,240,DOWN\n",
+            "node,start,end,state\nb,0,180,DOWN\na,60,180,DOWN\nb,180,,DOWN\n",
             UptimeOptions { outages: true, ..none() },
         ),
         ("x,error\n0,1\n60,0\n180,1\n240,1\n", UptimeOptions { time: name("x"), wide: true, ..none() }),

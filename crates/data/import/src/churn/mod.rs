@@ -4,6 +4,7 @@ pub mod availability;
 mod columns;
 mod names;
 mod observation;
+mod probes;
 mod schedule;
 mod sessions;
 mod states;

@@ -52,6 +52,17 @@ pub(super) fn read(
     file: &str,
     options: &UptimeOptions,
 ) -> Result<(Observations, String), TableError> {
+    let names_times = options.time.is_some() || options.start.is_some() || options.end.is_some();
+    if !names_times && let Some(table) = super::probes::as_table(text) {
+        let [node, time, state] = ["1", "2", "3"].map(|column| Some(column.to_owned()));
+        let options = UptimeOptions { node, time, state, header: Some(false), ..options.clone() };
+        let (observations, _) = read(&table, file, &options)?;
+        let nodes = counted(observations.len(), "node");
+        return Ok((
+            observations,
+            format!("node in the first column, state in the last, times in comments; {nodes}"),
+        ));
+    }
     let mut table = Table::read(text, options.header)?;
     // The three fields of a line can have different separators: `a 5,up`.
     let spaced;

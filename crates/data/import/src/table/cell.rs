@@ -51,7 +51,8 @@ pub fn ungrouped(cell: &str) -> Option<String> {
 /// The end of an error about a cell that isn't a number, if thousands separators such as those in `1'240` are the cause.
 pub fn thousands_advice(cell: &str) -> &'static str {
     let digits: String = cell.chars().filter(|c| !c.is_whitespace() && !",.'\u{2019}".contains(*c)).collect();
-    if digits.parse::<u128>().is_ok() { ": write it without thousands separators" } else { "" }
+    let is_address = cell.parse::<std::net::Ipv4Addr>().is_ok();
+    if digits.parse::<u128>().is_ok() && !is_address { ": write it without thousands separators" } else { "" }
 }
 
 /// Parses a number that may have a unit of time: `20`, `20,5 ms`. Returns the seconds of the unit too.
