@@ -119,11 +119,73 @@ fn rates<'a>(columns: &[&'a Column<'a>], width: usize) -> Vec<&'a Column<'a>> {
     )
 }
 
-fn times<'a>(mut columns: Vec<&'a Column<'a>>) -> Vec<&'a Column<'a>> {
-    columns.retain(|column| column.most(is_time));
-    narrow(&mut columns, |column| !column.has(&[Word::RoundTrip, Word::OneWay, Word::Latency]));
-    narrow(&mut columns, |column| names_times(&column.header));
-    narrow(&mut columns, |column| !column.most(time::is_day));
-    narrow(&mut columns, |column| column.has_dates());
-    columns
+/// The columns that can have the times. One that SPLAY can't read stays a candidate, so that the user gets an error about its
+/// cells rather than a trace whose times are row numbers or distances.
+fn times<'a>(columns: Vec<&'a Column<'a>>) -> Vec<&'a Column<'a>> {
+    let (mut readable, mut unreadable): (Vec<&Column<'_>>, Vec<&Column<'_>>) = columns
+        .into_iter()
+        .filter(|column| column.values().next().is_some())
+        .partition(|column| column.most(is_time));
+    narrow(&mut readable, |column| !column.has(&[Word::RoundTrip, Word::OneWay, Word::Latency]));
+    narrow(&mut readable, |column| names_times(&column.header));
+    narrow(&mut readable, |column| !column.most(time::is_day));
+    narrow(&mut readable, |column| column.has_dates());
+
+    unreadable.retain(|column| column.most(|cell| cell.contains(|letter: char| letter.is_ascii_digit())));
+    let is_called_time = |column: &Column<'_>| {
+        (column.header.words == ["t"] || column.has(&[Word::Time, Word::Timestamp]))
+            && !column.header.is_latency()
+    };
+    let is_evident = |column: &Column<'_>| {
+        names_times(&column.header) && !column.header.is_latency()
+            || column.has_dates()
+            || column.most(time::is_clock)
+    };
+    if readable.iter().any(|column| is_called_time(column)) {
+        return readable;
+    }
+    if let Some(column) = unreadable.iter().find(|column| is_called_time(column)) {
+        return vec![column];
+    }
+    if readable.iter().any(|column| is_evident(column)) {
+        return readable;
+    }
+    if let Some(column) = unreadable.iter().find(|column| names_times(&column.header)) {
+        return vec![column];
+    }
+    unreadable.retain(|column| column.most(|cell| cell.contains([':', '-', '/', ' '])));
+    [unreadable, readable].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn column_of_times(text: &str) -> Result<usize, String> {
+        let mut table = Table::read(text, None).unwrap();
+        let source = TraceSource::default();
+        find_header(&mut table, &source);
+        let columns = table.columns().unwrap();
+        choose(&table, &columns, &source).map(|[times, _]| times.index).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn no_other_column_stands_in_for_unreadable_times() {
+        for times in [
+            ["0 days 00:00:00", "0 days 00:00:10"],
+            ["1 Mar 2026 18:30:00", "1 Mar 2026 18:30:10"],
+            ["6:30:00 PM", "6:30:10 PM"],
+            ["0.00-1.00", "1.00-2.00"],
+        ] {
+            for other in ["", "distance", "packets", "rtt_ms"] {
+                let table =
+                    |name: &str| format!("{other},{name},rate_Mbps\n0,{},1\n1,{},3\n", times[0], times[1]);
+                for name in ["time", "t", "Timestamp", "date"] {
+                    assert_eq!(column_of_times(&table(name)), Ok(1), "{}", table(name));
+                }
+                assert_ne!(column_of_times(&table("Zeit")), Ok(0), "{}", table("Zeit"));
+            }
+        }
+        assert_eq!(column_of_times("time_s,timestamp,rate_Mbps\n0,1 Mar,1\n1,2 Mar,3\n"), Ok(0));
+    }
 }
