@@ -125,6 +125,9 @@ impl<'a> Parameters<'a> {
         if self.has_times && text.parse::<f64>().is_ok_and(|number| number != 0.0) {
             return Err(format!("`{key} {text}` needs a unit, as in 30s, 5m or 2h"));
         }
+        if !self.has_times && text.ends_with('M') {
+            return Err(format!("`{key} {text}` is ambiguous: write a million as 1e6, or a minute as 1m"));
+        }
         let value = seconds(text).ok().filter(|value| value.abs() < 1e100);
         value.ok_or_else(|| format!("`{key} {text}` has neither a number nor a time such as 30s"))
     }

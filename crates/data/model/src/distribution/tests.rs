@@ -143,3 +143,11 @@ fn mistakes_are_named() {
         assert!(error.contains(expected), "{text}: {error}");
     }
 }
+
+#[test]
+fn a_capital_m_is_neither_a_million_nor_a_minute() {
+    for text in ["exponential(mean 1M)", "normal(mean 5, sd 2 M)", "quantiles(100% 1.5M)"] {
+        assert!(text.parse::<Distribution>().unwrap_err().contains("M` is ambiguous"), "{text}");
+    }
+    assert!("exponential(mean 1m)".parse::<Distribution>().is_ok());
+}
