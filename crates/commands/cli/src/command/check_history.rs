@@ -48,7 +48,7 @@ impl HistoryOptions {
     /// Whether the command is about histories rather than Lua files.
     pub fn apply_to(&self, files: &[PathBuf]) -> Result<bool, Failure> {
         let has_extension = |file: &PathBuf, names: &[&str]| {
-            file.extension().is_some_and(|own| names.iter().any(|name| own == *name))
+            file.extension().is_some_and(|own| names.iter().any(|name| own.eq_ignore_ascii_case(name)))
         };
         let has_option = self.level.is_some()
             || self.model.is_some()
