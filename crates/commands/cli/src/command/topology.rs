@@ -352,7 +352,7 @@ impl Summary {
                 links: 0,
                 latency_ms: Spread::of(pairs(matrix)),
                 least_bandwidth_bps: None,
-                greatest_loss: 0.0,
+                greatest_loss: matrix.greatest_loss(),
                 one_way_links: 0,
                 host_uplink_bps: None,
                 host_downlink_bps: None,
@@ -492,7 +492,7 @@ impl RoutePair {
             Topology::Matrix(matrix) => [(from, to), (to, from)].map(|(from, to)| RouteFigures {
                 latency_ms: matrix.latency(from as usize - 1, to as usize - 1).as_nanos() as f64 / 1e6,
                 bandwidth_bps: None,
-                loss: 0.0,
+                loss: matrix.loss(from as usize - 1, to as usize - 1),
                 queue_packets: None,
                 vertices: vec![from.to_string(), to.to_string()],
             }),

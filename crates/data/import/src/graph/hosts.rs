@@ -40,13 +40,9 @@ pub(super) fn read(
         }
         Some(number) if !is_gml_bandwidth(name) => rate(&format!("{} bit", number * SHADOW_1_UNIT_BITS)),
         Some(_) => {
-            warn_once(
-                unread,
-                &node.origin,
-                name,
-                "has no effect without a unit: write a value such as \"10 Mbit\"",
-            );
-            return Ok(None);
+            return Err(node
+                .origin
+                .wrong(format!("its `{name}` has no unit: write a value such as \"10 Mbit\"")));
         }
         // Shadow lets a prefix stand alone, as in `10 M`.
         None => rate(text).or_else(|problem| rate(&format!("{text}bit")).map_err(|_| problem)),

@@ -108,21 +108,14 @@ impl<'e> LinkReader<'e> {
         Ok((km / FIBRE_KM_PER_MS, source))
     }
 
-    pub fn read(
-        &self,
-        from: u32,
-        to: u32,
-        latency_ms: f64,
-        unread: &mut Unread,
-    ) -> Result<Link, TopologyError> {
+    pub fn read(&self, from: u32, to: u32, latency_ms: f64) -> Result<Link, TopologyError> {
         let found = &self.found;
-        let mut bits = self.amount(found.bandwidth, |text| Ok(rate(text)? as f64))?;
+        let bits = self.amount(found.bandwidth, |text| Ok(rate(text)? as f64))?;
         if let Some((name, text, 0.0)) = found.bandwidth
             && number(text).is_some_and(|value| value != 0.0)
         {
-            bits = None;
-            let problem = "has no effect without a unit: write `bandwidth_kbps`, or a value such as 10Mbps";
-            warn_once(unread, &self.edge.origin, name, problem);
+            let advice = "call it `bandwidth_Mbps`, or write a value such as 10Mbps";
+            return Err(self.wrong(format!("its `{name}` has no unit: {advice}")));
         }
         let queue = self.amount(found.queue, |text| Err(format!("`{text}` is not a number of packets")))?;
         Ok(Link {

@@ -231,7 +231,7 @@ impl RawGraph {
                 LatencySource::BareLength(name) => bare_length = Some(name),
                 LatencySource::GuessedCoordinates => uses_guess = true,
             }
-            let link = reader.read(from, to, latency_ms, unread)?;
+            let link = reader.read(from, to, latency_ms)?;
             let back = (!edge.directed).then(|| Link { from: to, to: from, ..link.clone() });
             for link in [link].into_iter().chain(back) {
                 let kept = links.entry((link.from, link.to)).or_insert_with(|| link.clone());

@@ -103,7 +103,7 @@ fn links_have_bandwidth_loss_and_directions() {
 }
 
 #[test]
-fn a_list_of_all_pairs_only_sets_latencies() {
+fn a_list_of_all_pairs_sets_no_bandwidths() {
     let text = "from,to,latency_ms,bandwidth_mbps,loss\na,b,18,5,0\na,c,200,5,0\nb,c,100,5,0\n";
     let pairs = Read::of(text);
     assert_eq!((pairs.micros(0, 2), pairs.path(0, 2).links, pairs.warnings.len()), (200_000, vec![], 1));
@@ -114,6 +114,50 @@ fn a_list_of_all_pairs_only_sets_latencies() {
     );
     let links = Read::of(&format!("# read as links\n{text}"));
     assert_eq!((links.micros(0, 2), links.path(0, 2).links.len(), links.warnings), (118_000, 2, vec![]));
+}
+
+#[test]
+fn a_list_of_all_pairs_applies_its_losses_without_shortcuts() {
+    let is_near = |loss: f64, wanted: f64| (loss - wanted).abs() < 1e-6;
+    let read =
+        Read::of("from,to,ms,loss_percent\na,b,18,10\na,b,18,30\nb,a,18,0\na,c,200,5\nb,c,100,\nc,c,1,50\n");
+    assert_eq!((read.micros(0, 2), &read.warnings), (200_000, &vec![]));
+    for (from, to, wanted) in [(0, 1, 0.2), (1, 0, 0.0), (0, 2, 0.05), (2, 0, 0.05), (1, 2, 0.0), (2, 2, 0.5)]
+    {
+        assert!(is_near(read.path(from, to).loss, wanted), "{from} to {to}: {:?}", read.path(from, to));
+    }
+    let pings = Read::of("from,to,rtt,loss\na,b,20,19%\n");
+    assert!(is_near(pings.path(0, 1).loss, 0.1) && is_near(pings.path(1, 0).loss, 0.1));
+    for percentage in ["1", "5"] {
+        let error = crate::topology::parse(&format!("from,to,ms,loss\na,b,20,{percentage}\n")).unwrap_err();
+        assert!(error.problem.contains("`loss_percent`"), "{error}");
+    }
+}
+
+#[test]
+fn losses_survive_the_way_to_a_testbed_and_a_conversion() {
+    for seed in 0..30 {
+        let mut random = splay_model::seed::SplitMix64::new(seed);
+        let sites = 2 + random.below(5);
+        let mut text = "from,to,ms,loss_percent\n".to_owned();
+        for from in 0..sites {
+            for to in 0..from {
+                text += &format!(
+                    "s{from},s{to},{},{}\n",
+                    1 + random.below(200),
+                    [1, 7, 100][random.below(3) as usize]
+                );
+            }
+        }
+        let topology = Read::of(&text).topology;
+        let Topology::Matrix(matrix) = &topology else { panic!("{text}") };
+        assert_eq!(
+            crate::topology::parse(&topology.to_text()).unwrap().to_text(),
+            topology.to_text(),
+            "{text}"
+        );
+        assert_eq!(crate::topology::parse(&super::named_csv(matrix)).unwrap(), topology, "{text}");
+    }
 }
 
 #[test]
@@ -130,16 +174,16 @@ fn a_length_without_a_unit_is_in_kilometres() {
 fn doubtful_links_are_reported() {
     let five_of_six = "from,to,ms\na,b,1\na,c,1\na,d,1\nb,c,1\nb,d,1\n";
     for (text, warning) in [
-        ("from,to,rtt\na,b,10\nb,c,20\n", "with no row for 1 pair of sites they're read as links"),
         ("from,to,ms,directed\na,b,1,true\nb,c,1,true\nc,a,1,true\n", "line 2: row: is directed, but a list"),
-        (five_of_six, "look like measurements"),
-        ("from,to,ms,bw\na,b,1,10\nb,c,2,10\n", "line 2: link a b: its `bw` has no effect without a unit"),
         ("from,to,ms,mbps\na,b,1,10\na,b,1,20\nb,c,2,10\n", "line 3: column `mbps`: has no effect here"),
     ] {
         let warnings = Read::of(text).warnings;
         assert!(warnings.len() == 1 && warnings[0].contains(warning), "{text}: {warnings:?}");
     }
     for (text, reported) in [
+        ("from,to,rtt\na,b,10\nb,c,20\n", "have no row for 1 pair of sites"),
+        (five_of_six, "look like measurements"),
+        ("from,to,ms,bw\na,b,1,10\nb,c,2,10\n", "line 2: link a b: its `bw` has no unit"),
         ("from,to,ms\na,b,1\nc,d,2\n", "vertex c: cannot be reached from the first site"),
         ("from,to,ms\na,b,1\nb,c,timeout\n", "line 3: link b c: has no `latency_ms`"),
         ("from,to,ms,loss\na,b,1,0\nb,c,2,5\n", "line 3: link b c: its `loss` is more than 1"),

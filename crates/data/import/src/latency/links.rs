@@ -61,14 +61,15 @@ pub(super) fn names_property(column: &Column<'_>) -> bool {
         || crate::rate_trace::unit_in(column.name).is_some()
 }
 
-/// Warns about the bandwidths, losses and directed edges in a list of all pairs, which only sets latencies.
+/// Warns about the bandwidths and directed edges in a list of all pairs, which only sets latencies and losses.
 pub(super) fn ignored_properties<'a>(list: &List<'a>, table: &Table<'_>) -> Vec<TopologyError> {
     let mut warnings = Vec::new();
     for column in list.other_columns().filter(|column| names_property(column)) {
-        if column.values().any(is_nonzero_amount) {
+        let is_applied = super::losses::column(list).is_some_and(|(losses, _)| losses.index == column.index);
+        if !is_applied && column.values().any(is_nonzero_amount) {
             let problem = format!(
-                "has no effect, because a list of all pairs only sets latencies. If the rows are links, add the \
-                 line `# {DECLARATION}`"
+                "has no effect, because a list of all pairs only sets latencies and losses. If the rows are links, add \
+                 the line `# {DECLARATION}`"
             );
             warnings.push(table.rows[0].error(format!("column {column}"), problem).into());
         }
@@ -123,11 +124,11 @@ impl Links {
             }
             if are_round_trips || (missing as f64) < (1.0 - NEARLY_COMPLETE) * all_pairs(names.len()) as f64 {
                 let problem = format!(
-                    "look like measurements, but with no row for {} of sites they're read as links, so packets take the \
-                     fastest route even between measured sites. Add the missing rows, or the line `# {DECLARATION}`",
+                    "look like measurements, but have no row for {} of sites. Add the missing rows, or the line \
+                     `# {DECLARATION}`, with which packets take the fastest route even between measured sites",
                     counted(missing, "pair")
                 );
-                warnings.push(TopologyError::new(None, "latencies", problem));
+                return Err(table.rows[0].error("latencies", problem));
             }
         }
 

@@ -20,6 +20,7 @@ use splay_model::statistics::median;
 use splay_model::topology::TopologyError;
 
 use super::links::{self, Links};
+use super::losses;
 use super::values::{Scale, Values};
 use super::{Content, Latencies, LatencyReading};
 use crate::graph::attribute::Property;
@@ -308,6 +309,13 @@ impl<'a> List<'a> {
             latencies.milliseconds[from * latencies.sites + to] = milliseconds;
         }
         (latencies.note, latencies.warnings) = (measured.note, measured.warnings);
+        if let Some((column, losses)) =
+            losses::of_pairs(self, table, &measured.positions, measured.are_round_trips)?
+        {
+            let meaning = if measured.are_round_trips { "of round trips" } else { "one way" };
+            latencies.note += &format!("; loss {column}, {meaning}");
+            latencies.losses = losses;
+        }
         latencies.warnings.extend(links::ignored_properties(self, table));
         latencies.note +=
             &links::unused_columns(self.other_columns().filter(|column| !links::names_property(column)));
@@ -330,7 +338,7 @@ impl<'a> List<'a> {
             _ => {
                 scale.add_header(&table.rows[0], self.value.name)?;
                 scale.round_trip = scale.round_trip.or(self.is_from_ping().then_some(true));
-                self.latencies(table, scale, &mut warnings)?
+                self.latencies(table, scale)?
             }
         };
         let mut pairs = Pairs::new();
@@ -368,12 +376,7 @@ impl<'a> List<'a> {
     }
 
     /// The one-way milliseconds in each row (`NaN`: missing), and their unit in words.
-    fn latencies(
-        &self,
-        table: &'a Table<'a>,
-        scale: Scale<'a>,
-        warnings: &mut Vec<TopologyError>,
-    ) -> Result<(Vec<f32>, String), TableError> {
+    fn latencies(&self, table: &'a Table<'a>, scale: Scale<'a>) -> Result<(Vec<f32>, String), TableError> {
         let is_end = |column: &Column<'_>| self.ends.iter().any(|end| end.index == column.index);
         let units = self.columns.iter().find(|column| !is_end(column) && has_units(column));
         let (mut values, mut milliseconds) = (Values::new(table, scale), Vec::new());
@@ -386,7 +389,7 @@ impl<'a> List<'a> {
             let value = values.read(row, self.value.cell(row), unit.transpose()?);
             milliseconds.push(value.map_err(|problem| self.value.error(row, problem))?);
         }
-        Ok((milliseconds, values.finish(warnings)?))
+        Ok((milliseconds, values.finish()?))
     }
 
     /// The same for a column of lengths, whose header has a unit of this many kilometres.

@@ -286,7 +286,7 @@ impl Layout {
         }
         latencies.warnings.extend(ignored.into_iter().map(Into::into));
         let shape = if self.shape == Shape::Square { "square" } else { "triangle" };
-        let scale = values.finish(&mut latencies.warnings)?;
+        let scale = values.finish()?;
         latencies.note = format!("a {shape} of {}, values {scale}", counted(latencies.sites, "site"));
         drop_half_of_zeros(&mut latencies);
         Ok(latencies)

@@ -3,6 +3,7 @@
 
 mod links;
 mod list;
+mod losses;
 mod matrix;
 mod values;
 
@@ -61,6 +62,8 @@ struct Latencies {
     names: Vec<String>,
     /// One way, row by row; `NaN`: missing.
     milliseconds: Vec<f32>,
+    /// In the same order; empty: no packet is lost.
+    losses: Vec<f32>,
     note: String,
     warnings: Vec<TopologyError>,
 }
@@ -71,7 +74,14 @@ impl Latencies {
             return Err(first.error("table", format!("has more than {MAX_SITES} sites")));
         }
         let milliseconds = vec![f32::NAN; sites * sites];
-        Ok(Latencies { sites, names, milliseconds, note: String::new(), warnings: Vec::new() })
+        Ok(Latencies {
+            sites,
+            names,
+            milliseconds,
+            losses: Vec::new(),
+            note: String::new(),
+            warnings: Vec::new(),
+        })
     }
 
     fn name(&self, site: usize) -> String {
@@ -222,7 +232,8 @@ pub(crate) fn read(
             warnings.append(&mut latencies.warnings);
             latencies.mirror()?;
             warnings.extend(latencies.unmeasured_zero());
-            (Topology::Matrix(Matrix::new(latencies.milliseconds, latencies.names)), latencies.note)
+            let matrix = Matrix::new(latencies.milliseconds, latencies.names).with_losses(latencies.losses);
+            (Topology::Matrix(matrix), latencies.note)
         }
     };
     Ok((topology, note + &table.skipped()))
@@ -244,6 +255,9 @@ fn from_p2psim(text: &str) -> Option<String> {
 pub fn named_csv(matrix: &Matrix) -> String {
     let names: Vec<String> =
         (0..matrix.sites()).map(|site| format!("\"{}\"", matrix.name(site).replace('"', "\"\""))).collect();
+    if matrix.greatest_loss() > 0.0 {
+        return matrix.to_list(&names);
+    }
     let values = matrix.to_csv();
     let rows: String =
         names.iter().zip(values.lines()).map(|(name, row)| format!("{name},{row}\n")).collect();

@@ -245,22 +245,19 @@ fn two_readings_are_a_question() {
 }
 
 #[test]
-fn doubtful_units_are_warnings() {
-    for (text, expected) in [
-        (
-            "from,to,latency\na,b,0.024\n",
-            Some("latencies: are at most 0.024 ms. If they are seconds, write a line `# unit s`"),
-        ),
-        (
-            "0,30000\n30000,0\n",
-            Some("latencies: are at least 30000 ms. If they are microseconds, write a line `# unit us`"),
-        ),
-        ("from,to,latency_ms\na,b,0.024\n", None),
-        ("# unit ms\n0,0.5\n0.5,0\n", None),
+fn implausible_milliseconds_need_a_unit() {
+    for (text, advice) in [
+        ("from,to,latency\na,b,0.024\n", "are at most 0.024: write a line `# unit s` if they are seconds"),
+        ("0,30000\n30000,0\n", "are at least 30000: write a line `# unit us` if they are microseconds"),
     ] {
-        let warnings = read(text).unwrap().1;
-        assert_eq!(warnings.first().map(ToString::to_string).as_deref(), expected, "{text}");
+        let error = read(text).unwrap_err().to_string();
+        assert!(error.contains(advice), "{text}: {error}");
+        let (matrix, warnings) = read(&format!("# unit ms\n{text}")).unwrap();
+        assert_eq!(warnings, []);
+        let sent = crate::topology::parse(&matrix.to_csv()).unwrap();
+        assert_eq!(sent.to_text(), matrix.to_csv(), "a testbed reads it too");
     }
+    assert_eq!(read("from,to,latency_ms\na,b,0.024\n").unwrap().1, []);
 }
 
 #[test]
@@ -426,7 +423,8 @@ fn random_tables_mean_the_same() {
                 column if column == second => format!("place {to}"),
                 "timestamp" => (1_772_389_800 + micros).to_string(),
                 "count" | "seq" => (micros % 7).to_string(),
-                "rtt_std" | "loss" => "1".to_owned(),
+                "rtt_std" => "1".to_owned(),
+                "loss" => "0".to_owned(),
                 "max_rtt" => "900".to_owned(),
                 _ if separator == ";" => format!("{value:.6}").replace('.', ","),
                 _ => format!("{value:.6}"),

@@ -126,11 +126,14 @@ impl<'a> Values<'a> {
         Some(milliseconds.abs()).filter(|value| value.is_finite()).ok_or_else(wrong)
     }
 
-    /// Refuses cells that contradict each other. Returns the unit and direction in words.
-    pub fn finish(self, warnings: &mut Vec<TopologyError>) -> Result<String, TableError> {
+    /// Refuses cells that contradict each other, or that are implausible as milliseconds. Returns the unit and direction in words.
+    pub fn finish(self) -> Result<String, TableError> {
         self.marks.check()?;
         let (least, greatest) = self.range;
-        let mut warn = |problem: String| warnings.push(TopologyError::new(None, "latencies", problem));
+        let doubtful = |row: &Row<'_>, range: String, name: &str, unit: &str| {
+            let advice = format!("write a line `# unit {unit}` if they are {name}, or else `# unit ms`");
+            Err(row.error("latencies", format!("have no unit, and are {range}: {advice}")))
+        };
         match (self.scale.unit, self.first_without_unit) {
             (None, Some((row, cell))) if self.has_own_units => {
                 return Err(row.error_at(
@@ -139,11 +142,11 @@ impl<'a> Values<'a> {
                     "has no unit, and other values have one",
                 ));
             }
-            (None, Some(_)) if greatest < USUAL_MILLISECONDS[0] => {
-                warn(format!("are at most {greatest} ms. If they are seconds, write a line `# unit s`"));
+            (None, Some((row, _))) if greatest < USUAL_MILLISECONDS[0] => {
+                return doubtful(row, format!("at most {greatest}"), "seconds", "s");
             }
-            (None, Some(_)) if least > USUAL_MILLISECONDS[1] => {
-                warn(format!("are at least {least} ms. If they are microseconds, write a line `# unit us`"));
+            (None, Some((row, _))) if least > USUAL_MILLISECONDS[1] => {
+                return doubtful(row, format!("at least {least}"), "microseconds", "us");
             }
             _ => {}
         }

@@ -9,9 +9,14 @@ use splay_model::topology::{FORMATS, Graph, Topology, TopologyError, xml};
 
 use crate::latency::{self, LatencyOptions};
 
-/// Parses a topology in any format.
+/// Parses a job's topology, in any format.
 pub fn parse(text: &str) -> Result<Topology, TopologyError> {
-    Ok(read(text, "FILE", &LatencyOptions::default(), &mut Vec::new())?.0)
+    let with = |options| read(text, "FILE", &options, &mut Vec::new()).map(|(topology, _)| topology);
+    with(LatencyOptions::default()).or_else(|error| {
+        // `Topology::to_text` writes milliseconds without naming them, however small or large they are.
+        let Ok(Topology::Matrix(_)) = Topology::parse(text) else { return Err(error) };
+        with(LatencyOptions { unit: Some(1e-3), ..LatencyOptions::default() }).map_err(|_| error)
+    })
 }
 
 /// Parses the text of a file. It also returns a line that says how a table was understood, or anything

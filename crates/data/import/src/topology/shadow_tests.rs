@@ -56,9 +56,10 @@ fn bandwidths_have_all_of_shadows_units() {
             );
         }
     }
+    let bare = parse(&single("host_bandwidth_down 9000", "latency \"1 ms\"")).unwrap_err();
+    assert!(bare.problem.contains("its `host_bandwidth_down` has no unit"), "{bare}");
     for (node, down, warning) in [
         ("host_bandwidth_down \"9000\"", Some(9000), "read as bits per second"),
-        ("host_bandwidth_down 9000", None, "has no effect without a unit"),
         ("host_bandwidth_down \"0 bit\"", None, "is 0, which is taken as unlimited"),
         (
             "bandwidth_down \"1 Gbit\" host_bandwidth_down \"5 bit\"",

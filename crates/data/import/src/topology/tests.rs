@@ -123,15 +123,13 @@ fn attributes_of_edges_have_many_names() {
     {
         assert_eq!(edge(name, value), (0.0, Some(10_000_000), vec![]), "{name}");
     }
-    for (name, reported) in
-        [("bandwidth", "its `bandwidth` has no effect without a unit"), ("jitter", "its `jitter` has no")]
-    {
-        let (loss, rate, warnings) = edge(name, "10");
-        assert!(
-            (loss, rate, warnings.len()) == (0.0, None, 1) && warnings[0].contains(reported),
-            "{warnings:?}"
-        );
-    }
+    let (loss, rate, warnings) = edge("jitter", "10");
+    assert!(
+        (loss, rate, warnings.len()) == (0.0, None, 1) && warnings[0].contains("its `jitter` has no"),
+        "{warnings:?}"
+    );
+    let bare = "graph [ node [ id 1 ] node [ id 2 ] edge [ source 1 target 2 latency 18 bandwidth 10 ] ]";
+    assert!(parse(bare).unwrap_err().problem.contains("its `bandwidth` has no unit"));
 }
 
 #[test]

@@ -290,7 +290,7 @@ pub const FORMATS: &str = "SPLAY reads ModelNet XML, GraphML, GML, BRITE, and ta
 pub enum Topology {
     /// Vertices and links.
     Graph(Graph),
-    /// Latencies between sites only.
+    /// Latencies and losses between sites, without links.
     Matrix(Matrix),
 }
 
@@ -381,7 +381,7 @@ impl Topology {
     pub fn loss_within(&self, site: usize) -> f64 {
         match self {
             Topology::Graph(graph) => graph.properties_of(graph.sites[site]).loss_within,
-            Topology::Matrix(_) => 0.0,
+            Topology::Matrix(matrix) => matrix.loss(site, site),
         }
     }
 

@@ -149,8 +149,8 @@ impl PathTable {
         }
         let Some(routes) = &mut self.routes else {
             let Topology::Matrix(matrix) = &*self.topology else { unreachable!("graphs have routes") };
-            let latency = matrix.latency(from, to);
-            return NetworkPath { latency, ..NetworkPath::DIRECT };
+            let (latency, loss) = (matrix.latency(from, to), matrix.loss(from, to));
+            return NetworkPath { latency, loss, ..NetworkPath::DIRECT };
         };
         let sites = routes.graph().sites();
         let route = routes.route(sites[from], sites[to]);

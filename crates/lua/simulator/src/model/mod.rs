@@ -176,9 +176,10 @@ impl NetworkModel {
                 Way { loss: topology.loss_within(site), ..plain(latency) }
             }
             DelaySource::Topology(topology) => match &**topology {
-                Topology::Matrix(matrix) => plain(Latency::Constant(
-                    matrix.latency(self.config.site(topology, from), self.config.site(topology, to)),
-                )),
+                Topology::Matrix(matrix) => {
+                    let (from, to) = (self.config.site(topology, from), self.config.site(topology, to));
+                    Way { loss: matrix.loss(from, to), ..plain(Latency::Constant(matrix.latency(from, to))) }
+                }
                 Topology::Graph(_) => {
                     let path = self.path(from, to).expect("a graph has paths");
                     Way {
