@@ -99,6 +99,8 @@ enum Event {
     DepartDatagram(Box<Datagram>),
     /// A UDP socket learns that a port is closed.
     Unreachable { to: SocketRef, port: SocketAddr },
+    /// A UDP socket's time for reading a burst may be over.
+    Overflow { to: SocketRef },
     /// The name service answers.
     Named(Box<Wake>),
     /// A segment or a timer of the connection with this number is due.
@@ -516,6 +518,7 @@ impl Network {
             Event::Room { to } => self.mark(to.id, to.generation, false, true),
             Event::Datagram(datagram) => self.datagram(datagram),
             Event::Unreachable { to, port } => self.refused(to, port),
+            Event::Overflow { to } => self.overflow(to),
             Event::Named(wake) => self.answers.push(*wake),
             Event::DepartDatagram(datagram) => self.send_through_model(*datagram),
             Event::Connection(number) | Event::ResumeConnection(_, number) => self.run_connection(number),

@@ -79,7 +79,7 @@ impl Network {
     fn packet(&self, at: Time, event: &Event) -> Option<PacketView> {
         let mut view = PacketView { at: Some(at), ..PacketView::default() };
         let target = match event {
-            Event::Connection(_) | Event::ResumeConnection(..) => return None,
+            Event::Connection(_) | Event::ResumeConnection(..) | Event::Overflow { .. } => return None,
             Event::Dial(Request { ends, .. }) | Event::Request(Request { ends, .. }) => {
                 (view.what, view.from, view.to) = ("connect", Some(ends.from()), Some(ends.to()));
                 None

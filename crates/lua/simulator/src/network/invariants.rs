@@ -57,6 +57,11 @@ impl Ledger {
         self.delivered += 1;
     }
 
+    /// A datagram has left an inbox again, and counts as dropped.
+    pub(super) fn take_back_delivered(&mut self) {
+        self.delivered -= 1;
+    }
+
     pub(super) fn count_replaced(&mut self) {
         self.replaced += 1;
     }

@@ -218,6 +218,8 @@ pub(super) struct Inbox(pub(super) Option<Box<Waiting>>);
 #[derive(Debug)]
 pub(super) struct Waiting {
     since: Time,
+    /// The inbox may exceed its limit until this time, because its program seems to be reading a burst.
+    grace_until: Option<Time>,
     pub(super) first: ReceivedDatagram,
     pub(super) others: VecDeque<ReceivedDatagram>,
     /// Bytes of the receive buffer in use.
@@ -240,7 +242,13 @@ impl Inbox {
         let cost = buffered_size(arrived.bytes.len());
         match &mut self.0 {
             None => {
-                self.0 = Some(Box::new(Waiting { first: arrived, others: VecDeque::new(), cost, since: now }))
+                self.0 = Some(Box::new(Waiting {
+                    first: arrived,
+                    others: VecDeque::new(),
+                    cost,
+                    since: now,
+                    grace_until: None,
+                }))
             }
             Some(waiting) if waiting.cost + cost > limit => return false,
             Some(waiting) => {
@@ -255,6 +263,35 @@ impl Inbox {
     #[inline]
     pub(super) fn waits_since(&self) -> Option<Time> {
         self.0.as_ref().map(|waiting| waiting.since)
+    }
+
+    /// Whether a datagram of this length would exceed `limit`.
+    pub(super) fn lacks_room(&self, length: usize, limit: usize) -> bool {
+        self.0.as_ref().is_some_and(|waiting| waiting.cost + buffered_size(length) > limit)
+    }
+
+    #[inline]
+    pub(super) fn grace_until(&self) -> Option<Time> {
+        self.0.as_ref()?.grace_until
+    }
+
+    pub(super) fn set_grace_until(&mut self, until: Time) {
+        if let Some(waiting) = &mut self.0 {
+            waiting.grace_until = Some(until);
+        }
+    }
+
+    /// Drops the newest datagrams until the others fit into `limit`, and returns their number.
+    pub(super) fn end_grace(&mut self, limit: usize) -> usize {
+        let Some(waiting) = &mut self.0 else { return 0 };
+        waiting.grace_until = None;
+        let before = waiting.others.len();
+        while waiting.cost > limit
+            && let Some(newest) = waiting.others.pop_back()
+        {
+            waiting.cost -= buffered_size(newest.bytes.len());
+        }
+        before - waiting.others.len()
     }
 
     /// The oldest datagram.

@@ -1,4 +1,9 @@
 //! UDP of the simulated network: sending never blocks, and a datagram without room at its receiver is lost.
+//!
+//! Without a bandwidth limit, a whole burst arrives at one instant, before its receiver can run. Computing takes no time, so a
+//! receiver that is waiting must get all of it. A server always is. But the network can't tell whether one of the program's own
+//! threads still waits for a socket, or will read more than once. So such a socket keeps the burst for as long as the program goes on
+//! reading, and then loses what doesn't fit.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,6 +19,11 @@ use super::socket::{Datagrams, ReceivedDatagram, SocketRef, SocketState, error};
 use super::tcp::seen_by;
 use super::{EntryKind, Event, HostId, Network};
 use crate::model::NetworkModel;
+use crate::time::Time;
+
+/// A program that hasn't read for this many nanoseconds has stopped reading a burst. It's more than the 31 µs that a run of
+/// yields takes, and less than any usual sleep.
+const BURST_GRACE: Time = 100_000;
 
 /// Greatest payload of a datagram: 65,535 less the IPv4 and UDP headers.
 const MAX_V4_BYTES: usize = 65_507;
@@ -210,16 +220,24 @@ impl Network {
     pub(super) fn deliver(&mut self, id: SocketId, mut arrived: ReceivedDatagram) {
         let Some(socket) = self.sockets.get_mut(id.0 as usize) else { return };
         arrived.from = seen_by(socket.family, arrived.from);
-        // Computing takes no time, so an idle server keeps up with any number of datagrams of one instant.
         let is_paused = |model: &NetworkModel| {
             model.has_pauses() && model.is_paused(self.hosts.owner_on(self.hosts.host_of(socket.owner)))
         };
-        let keeps_up =
-            socket.watch == Some(WatchMode::Readable) && !self.model.as_deref().is_some_and(is_paused);
-        let limit = socket.options.receive_buffer as usize;
+        let reader = socket.watch.filter(|_| !self.model.as_deref().is_some_and(is_paused));
+        let mut limit = socket.options.receive_buffer as usize;
         let SocketState::Datagrams(datagrams) = &mut socket.state else { return };
-        let limit =
-            if keeps_up && datagrams.inbox.waits_since() == Some(self.now) { usize::MAX } else { limit };
+        let is_burst = datagrams.inbox.waits_since() == Some(self.now);
+        match reader {
+            Some(WatchMode::Readable) if is_burst => limit = usize::MAX,
+            Some(WatchMode::Edge) if datagrams.inbox.grace_until().is_some() => limit = usize::MAX,
+            Some(WatchMode::Edge) if is_burst && datagrams.inbox.lacks_room(arrived.bytes.len(), limit) => {
+                let (until, to) = (self.now + BURST_GRACE, SocketRef { id, generation: socket.generation });
+                datagrams.inbox.set_grace_until(until);
+                self.events.schedule(until, Event::Overflow { to });
+                limit = usize::MAX;
+            }
+            _ => {}
+        }
         if !datagrams.inbox.push(arrived, limit, self.now) {
             return self.count_drop(DropCause::ReceiveBuffer);
         }
@@ -229,8 +247,26 @@ impl Network {
         }
     }
 
+    /// Drops the part of a burst that exceeds a socket's buffer, unless the program is still reading.
+    pub(super) fn overflow(&mut self, to: SocketRef) {
+        let now = self.now;
+        let Some(socket) = self.get_mut(to) else { return };
+        let SocketState::Datagrams(datagrams) = &mut socket.state else { return };
+        match datagrams.inbox.grace_until() {
+            Some(until) if until > now => self.events.schedule(until, Event::Overflow { to }),
+            Some(_) => {
+                for _ in 0..datagrams.inbox.end_grace(socket.options.receive_buffer as usize) {
+                    self.ledger.take_back_delivered();
+                    self.count_drop(DropCause::ReceiveBuffer);
+                }
+            }
+            None => {}
+        }
+    }
+
     /// See [`splay_drivers::driver::Driver::recv_from`].
     pub fn recv_from(&mut self, id: SocketId, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        let now = self.now;
         let socket = self.entry(id)?;
         let SocketState::Datagrams(datagrams) = &mut socket.state else {
             // As on Linux, a stream returns no address.
@@ -246,6 +282,52 @@ impl Network {
         buffer[..length].copy_from_slice(&bytes[..length]);
         let read = (length, *from);
         datagrams.inbox.drop_next();
+        if datagrams.inbox.grace_until().is_some() {
+            datagrams.inbox.set_grace_until(now + BURST_GRACE);
+        }
         Ok(read)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use splay_drivers::driver::Owner;
+    use splay_model::seed::Seed;
+    use splay_tcp_model::packet_size::{DEFAULT_BUFFER_BYTES, buffered_size};
+
+    use super::*;
+    use crate::network::NetworkConfig;
+
+    const BURST: usize = 500;
+
+    /// How much of a burst reaches a thread that first reads after `delay`, and then at this interval.
+    fn received(delay: Time, interval: Time) -> usize {
+        let config = NetworkConfig::default();
+        let mut network = Network::new(&config, Seed::new(1));
+        let address = |owner: u8| SocketAddr::from(([10, 0, 0, owner + 1], 5000));
+        let [sender, receiver] = [0, 1].map(|owner: u8| {
+            network.set_home(Owner(owner.into()), address(owner).ip());
+            network.open(Owner(owner.into()), Transport::Udp, Family::V4).unwrap()
+        });
+        network.bind(receiver, address(1)).unwrap();
+        network.watch(receiver, WatchMode::Edge).unwrap();
+        for _ in 0..BURST {
+            network.send_to(sender, &[0; 1000], address(1), None).unwrap();
+        }
+        let (mut now, mut count) = (config.latency.as_nanos() as Time + delay, 0);
+        network.advance(now);
+        while network.recv_from(receiver, &mut [0; 1000]).is_ok() {
+            (now, count) = (now + interval, count + 1);
+            network.advance(now);
+        }
+        assert_eq!(network.counters().drops as usize, BURST - count);
+        count
+    }
+
+    #[test]
+    fn a_burst_only_overflows_a_receiver_that_stops_reading() {
+        let fitting = DEFAULT_BUFFER_BYTES as usize / buffered_size(1000);
+        assert_eq!([received(0, 0), received(0, 31_000)], [BURST; 2]);
+        assert_eq!([received(1_000_000, 0), received(0, 1_000_000)], [fitting, fitting + 1]);
     }
 }
