@@ -26,7 +26,7 @@ local function check_name(name)
   if type(name) ~= "string" then error("the name of a group expected", 3) end
   local text = definition()
   if ("," .. text):find("," .. name .. "=", 1, true) then return end
-  if core.is_site(name, text) then return true end
+  if core.is_site(name) then return true end
   local has_sites = name:find("@", 1, true)
   if text == "" and not has_sites then return end
   if has_sites or core.site(1) then

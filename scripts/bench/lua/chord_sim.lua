@@ -6,7 +6,7 @@
 -- hashes a few bytes of a string, with the last ones; equal ones would cause collisions. The state
 -- of a node is in local variables of the receiving loop, which are fast.
 --
--- Run:    splay sim chord_sim.lua -n 10000 --list-size 1 --for 1200s
+-- Run:    splay sim chord_sim.lua -n 10000 --list-type head --list-size 1 --for 1200s
 -- Prints: once, on the first node, after `duration` seconds: the number of nodes that a message
 --    along the successors has visited, and the sums of their counters. Then all nodes end.
 require "splay.base"

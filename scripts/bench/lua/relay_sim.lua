@@ -1,7 +1,7 @@
 -- The smallest events: one thread per node waits for a datagram and forwards it to a random node.
 -- There are as many datagrams in flight as nodes.
 --
--- Run:    splay sim relay_sim.lua -n 1000 --list-size 1 --for 10s
+-- Run:    splay sim relay_sim.lua -n 1000 --list-type head --list-size 1 --for 10s
 require "splay.base"
 local socket = require "splay.socket"
 

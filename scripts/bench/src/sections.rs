@@ -189,8 +189,11 @@ pub fn size(splay: &Splay, effort: Effort) -> anyhow::Result<String> {
     add("per additional bare instance, resident".to_owned(), each, "kB", Target::None);
 
     let ring = |count: u32| -> anyhow::Result<u64> {
-        let mut running =
-            splay.start("apps/chord.lua", &["-n", &count.to_string(), "--list-size", "10"], &["stay"])?;
+        let mut running = splay.start(
+            "apps/chord.lua",
+            &["-n", &count.to_string(), "--list-type=head", "--list-size", "10"],
+            &["stay"],
+        )?;
         running.wait_for("ring correct", 1, timeout)?;
         running.resident_bytes()
     };

@@ -132,7 +132,15 @@ pub fn simulation(splay: &Splay, nodes: &[u32], ring: u32) -> anyhow::Result<Str
         let seconds = (3_000_000 / u64::from(count) / 50).max(2) + 1;
         let lua = splay.simulate(
             "relay_sim.lua",
-            &["-n", &count.to_string(), "--list-size", "1", "--for", &format!("{seconds}s")],
+            &[
+                "-n",
+                &count.to_string(),
+                "--list-type=head",
+                "--list-size",
+                "1",
+                "--for",
+                &format!("{seconds}s"),
+            ],
         )?;
         let target = Target::AtLeast(match count {
             0..=1000 => 3.0,
@@ -170,8 +178,10 @@ fn chord(splay: &Splay, ring: u32) -> anyhow::Result<String> {
         "resident",
     ]);
     for count in [ring / 10, ring] {
-        let run: Simulated = splay
-            .simulate("chord_sim.lua", &["-n", &count.to_string(), "--list-size", "1", "--for", "1000s"])?;
+        let run: Simulated = splay.simulate(
+            "chord_sim.lua",
+            &["-n", &count.to_string(), "--list-type=head", "--list-size", "1", "--for", "1000s"],
+        )?;
         let speed = run.virtual_seconds / run.running_seconds();
         let whole = count >= 10_000;
         let fast = if whole { Target::AtLeast(20.0) } else { Target::None };

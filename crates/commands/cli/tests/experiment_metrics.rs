@@ -152,8 +152,7 @@ fn utilization_counts_the_cores_of_live_nodes() {
 fn an_interval_over_repetitions_counts_their_levels() {
     let keys = "seeds = '1-4'\ninstances = 1\nrepetitions = 'n'\narguments.n = [1, 2, 6]\n\
                 plot = [{ x = 'instances', y = 'size' }, { x = 'n', y = 'size' }]";
-    let study =
-        Study::run("measure('size', p.n)", keys, &[]).ended(0).said("the levels of `n` are repetitions");
+    let study = Study::run("measure('size', p.n)", keys, &[]).ended(0);
     assert_eq!([study.column(1, "size"), study.column(1, "n"), study.column(2, "n_")], ["3", "3", "4 4 4"]);
     // t = 4.303 for two degrees of freedom, and the variance is 7.
     assert!((study.column(1, "margin").parse::<f64>().unwrap() - 6.572).abs() < 0.001);

@@ -199,10 +199,8 @@ fn a_heading_names_the_factor_of_a_plot() {
 #[test]
 fn a_run_without_an_end_and_a_changed_program_are_reported() {
     let workspace = Workspace::with("require 'splay.base'\nevents.run(function() events.sleep(1e6) end)");
-    contains(&run(&workspace, "app = \"app.lua\"", &[]).ended(0).err, &["1 run hit the default time limit"]);
-    assert!(
-        !run(&workspace, "app = \"app.lua\"\nfor = \"1h\"", &[]).ended(0).err.contains("default time limit")
-    );
+    contains(&run(&workspace, "app = \"app.lua\"", &[]).ended(1).err, &["after the default limit of 1 h"]);
+    assert!(!run(&workspace, "app = \"app.lua\"\nfor = \"1h\"", &[]).ended(0).err.contains("default limit"));
     workspace.write("app.lua", "");
     let stale = Outcome::of(workspace.splay(&["experiment", "show", "e.toml"])).ended(1);
     contains(&stale.err, &["no stored run matches the current files"]);

@@ -81,14 +81,14 @@ fn simulations_refuse_a_script_from_a_pipe() {
 }
 
 #[test]
-fn churn_in_a_file_of_faults_says_that_it_ignores_the_size() {
+fn churn_in_a_file_of_faults_finds_the_nodes_of_the_size() {
     let workspace = Workspace::with("require 'splay.base' events.run(function() events.sleep(2) end)");
     workspace.write("leaving", "at 1s leave 30%");
     workspace.write("joining", "at 0s join 5");
     for (arguments, status, advises) in [
-        (["-n", "10", "--faults", "leaving"], 4, true),
-        (["-n", "10", "--faults", "joining"], 0, true),
-        (["-n", "5", "--faults", "joining"], 0, false),
+        (["-n", "10", "--faults", "leaving"], 0, false),
+        (["-n", "10", "--faults", "joining"], 2, true),
+        (["-n", "1", "--faults", "joining"], 0, false),
         (["-n", "10", "--churn", "leaving"], 0, false),
     ] {
         let outcome =

@@ -130,10 +130,7 @@ fn a_hunt_keeps_the_size_of_groups_and_tells_of_a_misspelt_one() {
     let hunt = |groups| Outcome::of(workspace.splay(&["hunt", "app.lua", "--count=60", "--groups", groups]));
     hunt("servers=2,clients=4").ended(0);
     let misspelt = hunt("servers=2,client=4").ended(1).err;
-    assert!(
-        misspelt.contains("fails even without faults: app.lua:4: the job has no group `clients`"),
-        "{misspelt}"
-    );
+    assert!(misspelt.contains("no instance fails: app.lua:4: the job has no group `clients`"), "{misspelt}");
 }
 
 /// A client that starts twice has a twin.
@@ -181,7 +178,7 @@ fn faults_name_the_groups_of_the_job() {
             [1, 1, 2, 2, 1, 2]
         );
     }
-    splay("hunt --count 4 --failures").ended(0);
+    assert!(splay("hunt --count 4").ended(5).err.contains("no violation"));
     workspace.write("f", "at 1s crash c\n");
     assert!(splay("sim").err.contains("has no group `c`"));
 }
@@ -205,16 +202,4 @@ fn members_are_the_same_under_churn() {
         let out = outcome.ended(0).out;
         assert_eq!(out.matches("1\t2\t3\t4\ttrue").count(), 5, "{out}");
     }
-}
-
-#[test]
-fn a_share_that_rounds_to_zero_gets_a_warning() {
-    let workspace = Workspace::with("print(1)");
-    let warns = |groups| {
-        Outcome::of(workspace.splay(&["sim", "app.lua", "-n10", groups]))
-            .ended(0)
-            .err
-            .contains("rounds to zero")
-    };
-    assert_eq!(["--groups=a=4%", "--groups=a=5%"].map(warns), [true, false]);
 }

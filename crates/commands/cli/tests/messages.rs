@@ -105,16 +105,13 @@ fn a_fault_strikes_one_kind() {
         } else {
             workspace.run(3, &words)
         };
+        let outcome = outcome.ended(16);
         let counts = &workspace.summary()["messages"];
         assert_eq!(
             [&counts["push"]["received"], &counts["pull"]["sent"], &counts["pull"]["received"]],
             [9, 9, 6]
         );
-        assert!(
-            outcome.err.contains("`note`, but has no effect on reliable links, which carried 3"),
-            "{}",
-            outcome.err
-        );
+        assert!(outcome.err.contains("`note`, but 3 such messages took reliable links"), "{}", outcome.err);
         assert!(
             outcome.err.contains("`psuh`, but no instance sent such a message; did you mean `push`?"),
             "{}",
@@ -235,7 +232,7 @@ fn the_graph_of_a_run_needs_no_complete_node_list() {
           events.sleep(1)
         end)"#,
     );
-    simulate(&workspace, &["-n", "100", "--list-size", "1"]).ended(0);
+    simulate(&workspace, &["-n", "100", "--list-type", "head", "--list-size", "1"]).ended(0);
     let samples = workspace.result("samples.csv");
     assert!(
         samples.contains(",diameter,50") && samples.matches(",indegree,1.0,").count() == 100,
@@ -251,7 +248,7 @@ fn too_little_memory_is_an_error_at_the_start() {
     );
     for instances in ["16000000", "100000"] {
         let mut command = Command::new("bash");
-        let line = r#"ulimit -v 12000000 && exec "$0" sim app.lua --list-size 1 -n "$1""#;
+        let line = r#"ulimit -v 12000000 && exec "$0" sim app.lua --list-type head --list-size 1 -n "$1""#;
         command.args(["-c", line, env!("CARGO_BIN_EXE_splay"), instances]).current_dir(workspace.path());
         let outcome = Outcome::of(command).ended(5);
         assert!(outcome.err.contains(&format!("{instances} instances need about")), "{}", outcome.err);

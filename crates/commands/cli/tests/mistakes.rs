@@ -72,7 +72,7 @@ fn commands_warn_once_and_carry_on() {
     let run = workspace.run(1, &[]).ended(0);
     assert_eq!(run.lines(), ["0"]);
     assert!(workspace.summary()["warnings"][0].as_str().unwrap().contains("[not-a-list]"));
-    let seeds = splay(&workspace, &["sim", "app.lua", "--seeds", "3"]).ended(0);
+    let seeds = splay(&workspace, &["sim", "app.lua", "--seeds", "3-3"]).ended(0);
     let hunt = splay(&workspace, &["hunt", "app.lua", "-n", "2", "--count", "2"]);
     workspace.write("e.toml", "app = 'app.lua'\nseeds = [1, 2]\ninstances = [1, 2]\n");
     let experiment = splay(&workspace, &["experiment", "run", "e.toml"]).ended(0);
@@ -161,16 +161,6 @@ fn an_inline_fault_without_a_time_is_explained() {
 }
 
 #[test]
-fn a_count_in_an_inline_fault_gets_a_note() {
-    let workspace = Workspace::with("require 'splay.base' events.run(function() events.sleep(2) end)");
-    for (victims, has_note) in [("2", true), ("node 2", false), ("{2}", false), ("50%", false)] {
-        let rule = format!("at 1s crash {victims}");
-        let err = splay(&workspace, &["sim", "app.lua", "-n4", "--faults", &rule]).ended(0).err;
-        assert_eq!(err.contains("write `node 2`"), has_note, "{rule}: {err}");
-    }
-}
-
-#[test]
 fn correct_programs_that_resemble_mistakes_get_no_warning() {
     for program in [
         "local votes = {} function messages.on.vote(from)
@@ -209,8 +199,8 @@ fn a_correct_program_gets_no_finding() {
 #[test]
 fn a_command_line_that_does_not_fit_is_explained() {
     for (options, text, is_expected) in [
-        ("--loss 1", "drops every packet", true),
-        ("--loss 100%", "drops every packet", false),
+        ("--loss 1", "write 1% or 100%", true),
+        ("--loss 100%", "write 1% or 100%", false),
         ("--faults at 0s crash node 1", "in quotes", true),
     ] {
         let workspace = Workspace::with(&format!("{PRELUDE} events.run(events.exit)"));

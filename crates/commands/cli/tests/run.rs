@@ -29,7 +29,20 @@ fn instances_know_their_job() {
     );
     let first = free_ports(12);
     let port = first.to_string();
-    let words = ["run", "app.lua", "-n", "12", "--first-port", &port, "--list-size", "3", "--", "one", "-q"];
+    let words = [
+        "run",
+        "app.lua",
+        "-n",
+        "12",
+        "--first-port",
+        &port,
+        "--list-type=head",
+        "--list-size",
+        "3",
+        "--",
+        "one",
+        "-q",
+    ];
     let outcome = Outcome::of(workspace.splay(&words)).ended(0);
     assert_eq!(outcome.out.lines().count(), 12);
     for line in outcome.out.lines() {

@@ -74,6 +74,13 @@ fn a_program_that_does_nothing_is_told_so() {
     assert!(workspace.run(2, &[]).ended(0).err.contains(hint));
     workspace.write("app.lua", "require 'splay.base'\nfunction main() print('x') end\nevents.run(main)");
     assert!(!workspace.run(2, &[]).ended(0).err.contains(hint));
+    for (source, is_told) in [("local unused = 1", true), ("io.open('out.txt', 'w'):write('x')", false)] {
+        workspace.write("app.lua", source);
+        for line in ["sim app.lua", "sim app.lua --sandbox", "run app.lua", "run app.lua --sandbox"] {
+            let said = Outcome::of(workspace.splay(&Vec::from_iter(line.split(' ')))).ended(0).err;
+            assert_eq!(said.contains(&hint[1..]), is_told, "{source}: {line}: {said}");
+        }
+    }
 }
 
 #[test]

@@ -12,6 +12,8 @@ use crate::testbed_reports::{SUBMIT, program};
 
 const IDLE: &str = "print('up') events.sleep(1000)";
 
+const HARMLESS: &str = "at 0s delay 1ms";
+
 fn sim(workspace: &Workspace, words: &[&str]) -> Outcome {
     Outcome::of(workspace.splay(&[&["sim", "app.lua"], words].concat())).ended(0)
 }
@@ -67,7 +69,8 @@ fn every_rule_appears_in_the_events_or_is_reported_as_unused() {
             let fault = FAULTS[random.below(FAULTS.len() as u32) as usize].replace('N', &node.to_string());
             rules.push((at, exits[node as usize - 1], format!("at {at}s {fault}")));
         }
-        let script: Vec<&str> = rules.iter().map(|(_, _, rule)| rule.as_str()).collect();
+        // A script in which no rule can take effect would be refused.
+        let script: Vec<&str> = rules.iter().map(|(_, _, rule)| rule.as_str()).chain([HARMLESS]).collect();
         let (script, length) = (script.join("\n"), format!("{limit}s"));
         let mut words = vec!["-n=6", "-q", "--for", &length, "--faults", &script, "--"];
         words.extend(arguments.iter().map(String::as_str));
@@ -127,7 +130,7 @@ fn targets_that_the_rule_does_not_show() {
         ("at 1s crash {1}\nat 2s pause 4 for 1s", &["warning targets", "only 3 live nodes"]),
         ("at 1s crash {1} for 3s\nat 2s crash {1}", &[]),
         ("at 1s crash {1} for 3s\nat 2s pause {1} for 3s", &[]),
-        ("at 6s crash {1}", &["warning unused_rule", "ended at 6s"]),
+        (&format!("{HARMLESS}\nat 6s crash {{1}}"), &["warning unused_rule", "ended at 6s"]),
         (&stale.replace('T', "2"), &["warning targets", "2 nodes match", "node 1"]),
         (&stale.replace('T', "4"), &["warning targets", "2 nodes match", "node 1"]),
         (&stale.replace('T', "5"), &[]),
@@ -191,7 +194,7 @@ fn control_levels_and_rules_that_the_end_cuts_short() {
     for (rule, parts) in [
         ("at 5s crash 0", &[][..]),
         ("at 5s partition 0%", &[]),
-        ("at 5s crash {1} for 60s", &["note unused_rule", "ended at 20s, before the recovery"]),
+        ("at 5s crash {1} for 60s", &[]),
         ("from 1s to 60s every 6s for 3s crash {1}", &[]),
     ] {
         sim(&workspace, &["-n=4", "--for=20s", "--faults", rule]);
@@ -242,7 +245,8 @@ fn a_job_that_is_submitted_again_reports_its_rules_too() {
 
 #[test]
 fn a_sweep_of_seeds_passes_on_their_warnings() {
-    let outcome = sim(&program(IDLE), &["-n=2", "--for=2s", "--seeds=1-3", "--faults", "at 9s crash {1}"]);
+    let script = format!("{HARMLESS}\nat 9s crash {{1}}");
+    let outcome = sim(&program(IDLE), &["-n=2", "--for=2s", "--seeds=1-3", "--faults", &script]);
     says(&outcome, "warning in 3 seeds: the script has `at 9s crash {1}`");
 }
 
@@ -278,15 +282,33 @@ fn instances_that_draw_the_same_numbers() {
 }
 
 #[test]
-fn a_site_that_stands_for_a_missing_group() {
-    for (name, parts) in [("edge", &["note targets", "`@edge`"][..]), ("@edge", &[]), ("other", &[])] {
-        let workspace = Workspace::with(&format!("print(require('splay.groups').is('{name}'))"));
-        workspace.write("sites.csv", "ms,edge,core\nedge,1,5\ncore,5,1\n");
-        sim(&workspace, &["-n=2", "--topology=sites.csv"]);
-        let notes: Vec<String> =
-            departures(&workspace).into_iter().filter(|line| line.contains("targets")).collect();
-        assert_eq!(notes.len(), usize::from(!parts.is_empty()), "{notes:?}");
-        assert!(parts.iter().all(|part| notes[0].contains(part)), "{notes:?}");
+fn only_a_busy_program_is_cut_off_by_the_default_time_limit() {
+    let status = |source: &str, words: &[&str]| {
+        let workspace = program(source);
+        Outcome::of(workspace.splay(&[&["sim", "app.lua", "-n=2"], words].concat()));
+        workspace.summary()["status"].clone()
+    };
+    let busy = "while true do events.sleep(600) end";
+    assert_eq!(status(busy, &[]), 16);
+    assert_eq!(status(busy, &["--for=1h"]), 0);
+    assert_eq!(status(busy, &["--churn=at 2h stop"]), 0);
+    assert_eq!(status(busy, &["--faults=from 0s to 2h loss 1%"]), 0);
+    assert_eq!(status("require('splay.rpc').server(job.me) require('splay.rpc').ping(job.nodes[1])", &[]), 0);
+}
+
+#[test]
+fn every_command_refuses_a_script_that_cannot_take_effect() {
+    let workspace = program(IDLE);
+    workspace.write("late.faults", "at 1m crash 50%\n");
+    workspace.write(
+        "e.toml",
+        "app = 'app.lua'\nfor = ['2m', '30s']\nfaults = { none = '', half = 'late.faults' }\n",
+    );
+    let options = "app.lua -n=4 --for=30s --faults=late.faults";
+    let engines = ["sim", "run", "hunt", "submit"].map(|command| format!("{command} {options}"));
+    for line in engines.iter().map(String::as_str).chain(["experiment run e.toml"]) {
+        let refused = Outcome::of(workspace.splay(&Vec::from_iter(line.split(' ')))).ended(2);
+        says(&refused, "late.faults:1: `at 1m crash 50%`: the run ends at 30s");
     }
 }
 
@@ -424,7 +446,8 @@ fn a_hunt_warns_of_the_users_rules_but_not_of_its_own() {
         )
         .err
     };
-    assert!(hunt(&["--faults", "at 9s crash {1}"]).contains("warning: the script has `at 9s crash {1}`"));
+    let script = format!("{HARMLESS}\nat 9s crash {{1}}");
+    assert!(hunt(&["--faults", &script]).contains("warning: the script has `at 9s crash {1}`"));
     let said = hunt(&["--kinds=crash,pause,partition"]);
     assert!(!said.contains("the script has"), "{said}");
 }

@@ -51,19 +51,19 @@ fn a_hunt_takes_a_count_or_a_range_of_seeds() {
 }
 
 #[test]
-fn a_single_seed_that_looks_like_a_count_gets_a_note() {
+fn a_single_seed_that_looks_like_a_count_is_refused() {
     let workspace = Workspace::with(IDLE);
     workspace.write("e.toml", "app = 'app.lua'\nseeds = 5\n");
-    for (line, has_note) in [
-        ("sim app.lua --seeds 5", true),
-        ("sim app.lua --seeds 1", false),
-        ("experiment run e.toml --dry-run", true),
+    workspace.write("list.toml", "app = 'app.lua'\nseeds = [5]\n");
+    for (line, status) in [
+        ("sim app.lua --seeds 5", 2),
+        ("sim app.lua --seeds 1", 0),
+        ("experiment run e.toml --dry-run", 4),
+        ("experiment run list.toml --dry-run", 0),
+        ("experiment run list.toml --dry-run --seeds 5", 2),
     ] {
-        assert_eq!(
-            splay(&workspace, line, &[]).ended(0).err.contains("write the range 1-"),
-            has_note,
-            "{line}"
-        );
+        let said = splay(&workspace, line, &[]).ended(status).err;
+        assert_eq!(said.contains("write 1-5 for 5 seeds"), status != 0, "{line}");
     }
 }
 

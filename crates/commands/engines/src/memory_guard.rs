@@ -42,7 +42,7 @@ fn report(used: u64, left: u64) {
     splay_runtime::memory::record_shortage(Some(limit.unwrap_or(used + left)));
     let of_limit = limit.map_or(String::new(), |bytes| format!(" of {} MB (`ulimit -v`)", bytes / 1_000_000));
     print_status(&format!(
-        "not enough memory: the run is using {}, and only {} is left{of_limit}; use fewer instances, or a smaller --list-size",
+        "not enough memory: the run is using {}, and only {} is left{of_limit}; use fewer instances, or shorter lists (--list-type random --list-size 20)",
         size_text(used),
         size_text(left)
     ));

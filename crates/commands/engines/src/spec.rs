@@ -19,6 +19,7 @@ mod command_line;
 mod common;
 pub(crate) mod json;
 pub mod recorded_files;
+mod request;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -32,6 +33,7 @@ use splay_common::shipped::{describe, without_folder};
 use splay_common::snapshot;
 use splay_model::environment::Environment;
 use splay_model::groups::Groups;
+use splay_model::script::{ChurnAction, ChurnRule, NodeAmount};
 use splay_model::seed::Seed;
 use splay_report::RunDescription;
 use splay_reporters::instance_set::InstanceSet;
@@ -41,10 +43,9 @@ use splay_runtime::host::SandboxConfig;
 use splay_runtime::program::Program;
 use splay_viewer::{PageHead, Words, WordsError};
 
-use crate::input::churn::ExpandedChurn;
 use crate::input::churn::read_script;
 use crate::input::header;
-use crate::input::scenario::ScenarioSource;
+use crate::input::scenario::{Scenario, ScenarioSource};
 use crate::input::topology::SiteSource;
 pub(crate) use command_line::Syntax;
 pub use common::Common;
@@ -70,6 +71,9 @@ pub struct RunSpec<E> {
     pub common: Common,
     #[serde(flatten)]
     pub engine: E,
+    /// The user gave no `--for`, so the engine has chosen the time limit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_default_limit: bool,
     /// Number of instances, including twins and every node that churn starts.
     pub instances: u32,
     /// The node of each twin.
@@ -135,6 +139,7 @@ impl<E: Engine> RunSpec<E> {
             working_directory: std::env::current_dir().ok(),
             name: common.app.file_stem().map_or("app".into(), |stem| stem.to_string_lossy().into_owned()),
             program_name: None,
+            has_default_limit: false,
             instances: common.size,
             twins: Vec::new(),
             groups: Groups::default(),
@@ -144,15 +149,25 @@ impl<E: Engine> RunSpec<E> {
         }
     }
 
-    /// The churn in a `--faults` file starts all nodes by itself, whatever `-n` says.
-    pub fn warn_of_unused_size(&self, churn: Option<&ExpandedChurn>) {
-        let (size, Some(nodes)) = (self.common.size, churn.map(|churn| churn.trace.nodes())) else { return };
-        if self.common.churn.is_none() && size > 1 && size != nodes {
-            warn_once(&format!(
-                "-n {size} has no effect, because the --faults file starts its own {nodes} nodes; \
-                 to add those of -n, pass the script with --churn"
-            ));
+    /// Reads the scripts of a run that is being resolved. A `--faults` script with churn rules becomes the `--churn` script, so
+    /// that both options mean the same.
+    pub(crate) fn load_scenario(&mut self) -> Result<Scenario, Failure> {
+        let initial = Some(self.common.size).filter(|size| *size > 1);
+        let scenario = Scenario::load(&ScenarioSource { initial, ..self.scenario_source() })?;
+        let (None, Some(churn)) = (&self.common.churn, &scenario.churn) else { return Ok(scenario) };
+        let starts_nodes = |rule: &ChurnRule| {
+            rule.when.start().is_zero() && matches!(rule.action, ChurnAction::Join(NodeAmount::Nodes(_)))
+        };
+        if let Some(size) = initial
+            && churn.rules.iter().any(starts_nodes)
+        {
+            return Err(Failure::Usage(format!(
+                "the --faults script starts its own nodes; leave out -n, or pass the script with --churn to add them to \
+                 these {size}"
+            )));
         }
+        self.common.churn = self.common.faults.take();
+        Ok(scenario)
     }
 
     /// Sets the number of nodes and their groups. With `--churn`, `-n` keeps its own meaning.

@@ -37,7 +37,7 @@ impl Variant {
         let spec = &task.spec;
         let scenario = scenario(spec).ok()?;
         // A file of faults can have rules of churn too.
-        let has_own_churn = scenario.churn.is_some() && spec.common.churn.is_none();
+        let has_own_churn = scenario.churn.is_some() && !run.sets("churn");
         let is_plain =
             !(watches || has_own_churn || task.output.profile || spec.engine.rules.schedule.is_some());
         let faults = scenario.plan_or_empty(spec.instances, spec.seed()).ok()?;

@@ -36,6 +36,8 @@ pub struct Experiment {
     pub engine: Engine,
     /// Every combination of levels runs with each of these.
     pub seeds: Vec<u64>,
+    /// The line of `seeds = 10` and its problem. Stored runs can still be shown, but no new ones are made.
+    pub ambiguous_seeds: Option<(usize, String)>,
     /// Programs, options of the engine's command and arguments of the program, in the order of the file.
     pub factors: Vec<Factor>,
     pub design: Design,
@@ -122,7 +124,13 @@ impl Experiment {
                         None => experiment.factors.push(factor),
                     }
                 }
-                "seeds" => experiment.seeds = read_seeds(lines, line, value.get_ref())?,
+                "seeds" => {
+                    let seeds = read_seeds(lines, line, value.get_ref())?;
+                    experiment.seeds = seeds.list().to_vec();
+                    let is_list = matches!(value.get_ref(), DeValue::Array(_));
+                    experiment.ambiguous_seeds =
+                        seeds.check().err().filter(|_| !is_list).map(|problem| (line, problem));
+                }
                 "warm_up" => experiment.warm_up = lines.duration(line, "warm_up", &text()?)?,
                 "reach_within" => {
                     let time = lines.duration(line, "reach_within", &text()?)?;
@@ -366,13 +374,13 @@ impl Experiment {
 }
 
 /// Seeds as a number, a list, or a text such as `1-20`.
-fn read_seeds(lines: &Lines<'_>, line: usize, value: &DeValue<'_>) -> Result<Vec<u64>, Failure> {
+fn read_seeds(lines: &Lines<'_>, line: usize, value: &DeValue<'_>) -> Result<Seeds, Failure> {
     let written: Option<Vec<String>> = match value {
         DeValue::Array(items) => items.iter().map(|item| text_of(item.get_ref())).collect(),
         one => text_of(one).map(|text| vec![text]),
     };
     let seeds = Seeds::from_str(&written.unwrap_or_default().join(","));
-    seeds.map(|seeds| seeds.list().to_vec()).map_err(|error| lines.error(line, format!("`seeds`: {error}")))
+    seeds.map_err(|error| lines.error(line, format!("`seeds`: {error}")))
 }
 
 #[cfg(test)]

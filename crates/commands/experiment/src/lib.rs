@@ -78,7 +78,6 @@ use std::str::FromStr;
 use clap::{Args, Subcommand, ValueHint};
 use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, print_status};
 use splay_common::shell::shell_line;
-use splay_engines::sim::args::note_single_seed;
 use splay_machines::detached::{DetachArgs, Detached};
 use splay_machines::{MachineArgs, NetworkArgs, Servers};
 use splay_model::quantity::counted;
@@ -290,7 +289,7 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
     let machines = Choice::Executing { options: &args.options, is_part: args.part.is_some() };
     let mut loaded = Loaded::open(&args.file, &args.selection, machines, cli)?;
     loaded.check_levels()?;
-    note_single_seed(&loaded.experiment.seeds);
+    args.selection.check()?;
     loaded.lint_programs();
     loaded.check_arguments()?;
     loaded.choose_modes();

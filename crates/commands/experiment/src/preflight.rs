@@ -9,11 +9,13 @@ use serde::Deserialize;
 use splay_common::failure::Failure;
 use splay_common::pool::own_command;
 use splay_common::temporary::TemporaryFolder;
+use splay_model::seed::Seed;
 
 use crate::check::{examples, is_top_level_key, wrong};
 use crate::factor::{Factor, Role, Setting};
 use crate::loaded::Loaded;
 use crate::plan::{PlannedRun, option_word};
+use crate::task::Task;
 
 /// The program that runs the user's, and writes a [`Refusal`].
 const CHECKER: &str = include_str!("check_parameters.lua");
@@ -52,18 +54,15 @@ impl Loaded {
     pub fn check_levels(&self) -> Result<(), Failure> {
         let experiment = &self.experiment;
         let is_group = |factor: &Factor| factor.role == Role::Group || factor.name == "groups";
-        let is_queue = |factor: &Factor| ["queue", "queueing"].contains(&factor.name.as_str());
-        let may_limit_rates =
-            |factor: &Factor| ["bandwidth", "topology", "faults"].contains(&factor.name.as_str());
         let is_script = |factor: &Factor| ["churn", "faults"].contains(&factor.name.as_str());
         let may_share_state =
             |factor: &Factor| ["lua_states", "churn", "topology"].contains(&factor.name.as_str());
         let mut examples = examples(experiment);
-        // Other keys are checked beside the groups, and scripts and queues beside the network. They must not get the blame
+        // Other keys are checked beside the groups, and scripts beside the network. They must not get the blame
         // for these.
         examples.sort_by_key(|example| {
             let factor = example.factor();
-            (!is_group(factor), factor.name == "garbage", is_queue(factor), is_script(factor))
+            (!is_group(factor), factor.name == "garbage", is_script(factor))
         });
         let all: Vec<&Setting> = examples
             .iter()
@@ -93,7 +92,6 @@ impl Loaded {
                 other.is_key(factor)
                     || is_group(other)
                     || ((has_groups || is_script(factor)) && other.name == "topology")
-                    || (is_queue(factor) && may_limit_rates(other))
                     || (factor.name == "garbage" && may_share_state(other))
             };
             let needed = example.options.iter().filter(|(other, _)| is_needed(other));
@@ -108,6 +106,27 @@ impl Loaded {
                     others.find(|other| is_group(other) && message.contains(&format!("`{}=", other.name)));
                 let factor = named.unwrap_or(factor);
                 return Err(wrong(experiment, factor, format!("`{}`: {message}", factor.name)));
+            }
+        }
+        self.check_requests()
+    }
+
+    /// Refuses what only shows in a whole combination of levels, such as a fault that is due after `for`.
+    fn check_requests(&self) -> Result<(), Failure> {
+        if let Some((line, problem)) = &self.experiment.ambiguous_seeds {
+            let (path, message) = (self.experiment.path.clone(), format!("`seeds`: {problem}"));
+            return Err(Failure::Options { path, line: *line, message });
+        }
+        let mut checked = BTreeSet::new();
+        for run in self.planned.iter().filter(|run| checked.insert((run.engine, &run.app, &run.spellings))) {
+            let Err(failure) = Task::clone(&run.task).check_request(Seed::new(run.seed), run.sets("on"))
+            else {
+                continue;
+            };
+            // If the engine can't even resolve a combination, only its own runs fail.
+            if run.resolve().is_ok() {
+                let message = self.with_names_of_inputs(failure.to_string());
+                return Err(Failure::Usage(format!("{}: {message}", self.experiment.path.display())));
             }
         }
         Ok(())

@@ -31,10 +31,17 @@ fn name_and_levels(text: &str) -> Result<(String, String), String> {
 }
 
 impl Selection {
+    /// Refuses `--seeds 10` for new runs.
+    pub fn check(&self) -> Result<(), Failure> {
+        let checked = self.seeds.as_ref().map_or(Ok(()), Seeds::check);
+        checked.map_err(|problem| Failure::Usage(format!("--seeds: {problem}")))
+    }
+
     pub fn apply(&self, experiment: &mut Experiment) -> Result<(), Failure> {
         experiment.is_partial = self.seeds.is_some() || !self.only.is_empty();
         if let Some(seeds) = &self.seeds {
             experiment.seeds = seeds.list().to_vec();
+            experiment.ambiguous_seeds = None;
         }
         self.only.iter().for_each(|(key, list)| add_levels(experiment, key, list));
         let Experiment { design, factors, .. } = experiment;

@@ -4,11 +4,13 @@
 //! happens once, when the runs are planned. Later steps read and change the typed result.
 
 use splay_common::failure::Failure;
+use splay_common::program_files::read_program;
 use splay_engines::job::request::collect_options;
 use splay_engines::job::task::JobTask;
 use splay_engines::run::task::RunTask;
 use splay_engines::sim::task::SimTask;
 use splay_engines::{run, sim};
+use splay_model::seed::Seed;
 
 /// A run's spec, and the outputs that its process should write.
 #[derive(Debug, Clone)]
@@ -29,6 +31,25 @@ impl Task {
             Task::Job(_) | Task::Invalid(_) => return true,
         };
         common.faults.is_some() || common.churn.is_some()
+    }
+
+    /// Refuses the options of a whole run, if its command would. `seed` decides the nodes of a churn script.
+    pub(crate) fn check_request(self, seed: Seed, is_remote: bool) -> Result<(), Failure> {
+        match self {
+            Task::Sim(mut task) => {
+                task.spec.common.set_seed(seed);
+                task.spec.check()
+            }
+            Task::Local(mut task) => {
+                task.spec.common.set_seed(seed);
+                task.resolve_request(is_remote).map(drop)
+            }
+            Task::Job(mut task) => {
+                task.flags.set_seed(seed);
+                collect_options(&task, &read_program(&task.app)?)?.check()
+            }
+            Task::Invalid(_) => Ok(()),
+        }
     }
 
     /// Checks the options and the files that they name. Runs nothing.

@@ -2,14 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::Duration;
 
 use splay_common::failure::print_status;
 use splay_common::opened_files::fingerprint;
 use splay_common::shell::shell_line;
 use splay_common::shipped;
 use splay_common::snapshot::{self, Change};
-use splay_engines::sim::args::DEFAULT_TIME_LIMIT;
 use splay_model::message_kind;
 use splay_model::quantity::counted;
 use splay_reporters::results::ReadError;
@@ -68,17 +66,11 @@ impl Loaded {
         self.warn_of_processors(records, &mut all)?;
         self.warn_of_modes(records, &mut all)?;
         warn_of_variables(records, &mut all);
-        warn_of_default_limit(records, &mut all);
         all.extend(crate::counted::warnings(&self.experiment, records));
         self.warn_of_lost_kinds(records, &mut all)?;
         self.warn_of_other_machines(records, &mut all)?;
         all.extend(crate::departures::failed_requests(&self.experiment, records));
         all.extend(crate::departures::missed_messages(&self.experiment, records));
-        if let Some(factor) = &self.experiment.design.repetitions {
-            all.push(format!(
-                "note: the levels of `{factor}` are repetitions: each level's runs are averaged first, and n counts the levels"
-            ));
-        }
         warn_of_late_warm_ups(records, &mut all);
         self.warn_of_divided_seconds(records, &mut all);
         warn_of_equal_samples(records, &mut all);
@@ -271,22 +263,6 @@ fn warn_of_late_warm_ups(records: &[RunRecord], warnings: &mut Vec<String>) {
     {
         warnings.push(            "warning: an instance that starts late or again has its own `warm_up` of splay.load, whose requests count in `throughput` \
              but not in `latency` and `failed`; to count all, set `warm_up` in the experiment's file instead".to_owned());
-    }
-}
-
-/// Warns of simulations that only the default of `for` has ended. Their rates are divided by that time.
-fn warn_of_default_limit(records: &[RunRecord], warnings: &mut Vec<String>) {
-    let is_cut = |record: &&RunRecord| {
-        record.engine == Engine::Sim
-            && record.levels.get("for").is_none_or(String::is_empty)
-            && metrics::seconds_after(&record.figures, Duration::ZERO) == DEFAULT_TIME_LIMIT.as_secs_f64()
-    };
-    let runs = records.iter().filter(is_cut).count();
-    if runs > 0 {
-        warnings.push(format!(
-            "warning: {} hit the default time limit of 1 h, so rates cover that whole hour; set `for`",
-            counted(runs, "run")
-        ));
     }
 }
 

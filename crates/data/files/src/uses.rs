@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -18,6 +19,8 @@ use crate::store::Kind;
 use crate::{caller, mirror};
 
 static TRACKED_SINCE: OnceLock<Moment> = OnceLock::new();
+
+static HAS_WRITTEN: AtomicBool = AtomicBool::new(false);
 
 /// A file that the program has read or looked for, and has not changed.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,9 +60,18 @@ fn is_of_program(path: &Path) -> bool {
 
 /// Notes a file that the running instance is about to use. Has no effect outside of instances.
 pub fn note(path: &Path, file_use: Use) {
+    // A simulated instance reaches its own folder through /proc, so the kernel's paths count too.
+    if file_use != Use::Read && caller::is_program() {
+        HAS_WRITTEN.store(true, Ordering::Relaxed);
+    }
     if are_tracked() && is_of_program(path) {
         add_use(path, file_use);
     }
+}
+
+/// Whether an instance of this process has opened any file for writing.
+pub fn has_written() -> bool {
+    HAS_WRITTEN.load(Ordering::Relaxed)
 }
 
 /// Notes a file that is sent with a job, or that would be if it existed.

@@ -85,6 +85,11 @@ pub fn check_delay_unit(text: &str) -> Result<(), String> {
     }
 }
 
+/// Refuses `1` as a share of the packets. It's the only whole number that passes for both a fraction and a percentage.
+pub fn check_share_unit(text: &str) -> Result<(), String> {
+    if text.trim() == "1" { Err("`1` is ambiguous: write 1% or 100%".to_owned()) } else { Ok(()) }
+}
+
 /// Parses a duration that is longer than zero.
 pub fn positive_duration(text: &str) -> Result<Duration, String> {
     match duration(text)? {

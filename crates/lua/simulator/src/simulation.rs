@@ -276,6 +276,12 @@ impl Simulation {
         self.scenario.next_at().is_some_and(|at| at <= self.now())
     }
 
+    /// Whether nothing will ever happen again: the instances only wait for each other.
+    pub fn is_at_rest(&mut self) -> bool {
+        let has_timer = self.worker.next_run().is_some_and(|at| at < splay_model::script::MAX_TIME);
+        !has_timer && self.scenario.next_at().is_none() && self.network(Network::next_event).is_none()
+    }
+
     /// Executes all that is due apart from the programs, and returns the time until which nothing more is.
     fn prepare(&mut self, until: Duration) -> io::Result<Duration> {
         while self.unstarted() > 0 && !self.worker.is_halted() {

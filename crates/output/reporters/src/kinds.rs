@@ -42,7 +42,6 @@ impl MessageKinds {
             lines.push(Departure::note(Cause::Program, text).of_kind(DepartureKind::DroppedMessages));
         }
         let is_sent = |name: &str| self.counts.keys().any(|kind| message_kind::selects(name, kind));
-        let has_fault = |kind: &str| self.of_faults.iter().any(|name| message_kind::selects(name, kind));
         for kind in self.of_faults.iter().filter(|kind| !is_sent(kind)) {
             let similar = most_similar(kind, self.counts.keys().map(String::as_str));
             let hint = similar.map_or(String::new(), |other| format!("; did you mean `{other}`?"));
@@ -50,15 +49,26 @@ impl MessageKinds {
                 "a fault names the kind `{kind}`, but no instance sent such a message{hint}"
             )));
         }
-        for (kind, counts) in
-            self.counts.iter().filter(|(kind, counts)| counts.on_links > 0 && has_fault(kind))
-        {
-            let count = counts.on_links;
-            lines.push(unused(format!(
-                "a fault names the kind `{kind}`, but has no effect on reliable links, which carried {count}"
-            )));
+        for (kind, count) in self.spared() {
+            let text = format!(
+                "a fault names the kind `{kind}`, but {count} such messages took reliable links, where a TCP segment has no \
+                 kind; leave out `only`, so that the fault applies to all packets"
+            );
+            lines.push(Departure::flaw(Cause::Request, text).of_kind(DepartureKind::UnusedRule));
         }
         lines
+    }
+
+    /// The kinds that a fault names, each with the number of messages that escaped it on reliable links.
+    fn spared(&self) -> impl Iterator<Item = (&String, u64)> {
+        let has_fault = |kind: &str| self.of_faults.iter().any(|name| message_kind::selects(name, kind));
+        let on_links = self.counts.iter().map(|(kind, counts)| (kind, counts.on_links));
+        on_links.filter(move |(kind, count)| *count > 0 && has_fault(kind))
+    }
+
+    /// Whether the protocol would seem immune to a fault that it never met.
+    pub fn has_flaw(&self) -> bool {
+        self.spared().next().is_some()
     }
 
     /// The table for summary.txt, after an empty line. It is empty without messages.

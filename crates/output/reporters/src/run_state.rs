@@ -82,6 +82,8 @@ pub struct RunState {
     /// When all instances were told to stop. The loss of a machine before that can be reported after it.
     stopped_at: Duration,
     broken: bool,
+    /// Whether any instance has written a file; `None`: the engine can't tell.
+    pub(crate) wrote_files: Option<bool>,
     measures: Measures,
     requests: Requests,
     seeds: ProgramSeeds,
@@ -108,6 +110,7 @@ impl RunState {
             cause: None,
             stopped_at: Duration::MAX,
             broken: false,
+            wrote_files: None,
             measures: Measures::default(),
             requests: Requests::default(),
             seeds: ProgramSeeds::default(),
@@ -389,7 +392,7 @@ impl RunState {
             _ if self.failed > 0 || self.thread_errors > 0 => STATUS_INSTANCE_FAILED,
             _ if self.checks().has_undecided() => STATUS_UNDECIDED,
             _ => match self.job.as_ref().map_or(0, |job| job.status) {
-                0 if self.departures.has_flaw() => STATUS_MISSING_RESULTS,
+                0 if self.departures.has_flaw() || self.kinds().has_flaw() => STATUS_MISSING_RESULTS,
                 status => status,
             },
         }

@@ -276,7 +276,6 @@ impl ScriptAudit {
                 departures.push(unused(asked_by(rule), why));
             } else if used.has_begun {
                 departures.extend(used.surprise.clone());
-                departures.extend(self.missing_recovery(rule, end));
             }
         }
         for churn in &self.churn {
@@ -316,19 +315,6 @@ impl ScriptAudit {
             short_duration_text(change),
             short_duration_text(length)
         ))
-    }
-
-    /// Only a rule's first crash counts: it's normal for a run to end during one of a series.
-    fn missing_recovery(&self, rule: &FaultRule, end: Duration) -> Option<Departure> {
-        let (_, recovery) = rule.times().next()?;
-        let slack = if self.engine == Engine::Simulator { Duration::ZERO } else { CLOCK_ERROR };
-        if !matches!(rule.fault, Fault::Crash { .. }) || recovery? <= end + slack {
-            return None;
-        }
-        let text = format!("the run ended at {}, before the recovery", short_duration_text(end));
-        Some(
-            Departure::note(Cause::Request, text).although(asked_by(rule)).of_kind(DepartureKind::UnusedRule),
-        )
     }
 
     /// Whether a node, or any node for `None`, joined or left as asked in one of the periods.

@@ -124,6 +124,10 @@ impl RunSink {
         }
     }
 
+    pub fn set_wrote_files(&mut self, wrote_files: bool) {
+        self.state.wrote_files = Some(wrote_files);
+    }
+
     /// Records a departure that the engine has found, and that concerns no single instance.
     pub fn depart(&mut self, departure: Departure) {
         let what = EventKind::Departure { instance: 0, departure: Box::new(departure) };

@@ -37,6 +37,7 @@ const NO_OUTPUT_HINT: &str = "no instance wrote or sent anything; if that's unex
 
 fn only_finished(run_state: &RunState) -> bool {
     run_state.status() == 0
+        && run_state.wrote_files == Some(false)
         && run_state.measures().is_empty()
         && run_state.checks().is_empty()
         && run_state

@@ -3,14 +3,13 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 use splay_common::failure::{Failure, print_status};
 use splay_common::shipped;
 use splay_lint::FindingKind;
-use splay_model::script::{NodeAmount, NodeSelector, Script, split_rules};
 use splay_reporters::warnings::warn;
 use splay_runtime::fork::compute_in_copy;
 use splay_runtime::vm::can_be_replaced;
@@ -35,10 +34,6 @@ pub struct Extent {
     /// A testbed can have modules that this machine doesn't, such as those named with `--native`.
     is_submitted: bool,
     has_default_size: bool,
-    /// The user wrote `--loss 1`, which is the only whole number that passes for both a fraction and a percentage.
-    has_total_loss: bool,
-    /// The count in an inline rule such as 'at 5s crash 3', which is easily taken for a node's number.
-    random_victims: Option<f64>,
 }
 
 /// Says which files have the name of a library that can't be replaced.
@@ -73,15 +68,9 @@ impl Extent {
             }
         };
         let is_given = |id: &str| options.value_source(id) == Some(ValueSource::CommandLine);
-        // Only `sim` has this option.
-        let loss = options.try_get_raw("loss").ok().flatten();
         Extent {
             is_submitted: false,
             has_default_size: !["size", "groups", "churn"].into_iter().any(is_given),
-            has_total_loss: loss.is_some_and(|mut words| words.any(|word| word == "1")),
-            random_victims: options
-                .get_one::<PathBuf>("faults")
-                .and_then(|rules| bare_count(rules.to_str()?)),
         }
     }
 
@@ -91,23 +80,8 @@ impl Extent {
             files.flat_map(|facts| &facts.requires).any(|(name, _)| PEER_LIBRARIES.contains(&name.as_str()));
         let size = (self.has_default_size && has_peers)
             .then(|| "running a single instance, which has no peers; set the number with -n".to_owned());
-        let loss =
-            self.has_total_loss.then(|| "--loss 1 drops every packet; one percent is --loss 1%".to_owned());
-        let victims = self.random_victims.map(|count| {
-            format!(
-                "in --faults, `{count}` is a number of random nodes; to name one node, write `node {count}`"
-            )
-        });
-        [size, loss, victims].into_iter().flatten().chain(ignored_modules(library)).collect()
+        size.into_iter().chain(ignored_modules(library)).collect()
     }
-}
-
-fn bare_count(rules: &str) -> Option<f64> {
-    let script = Script::parse_for_job(&split_rules(rules)).ok()?;
-    script.faults.iter().flat_map(|rule| rule.fault.targets()).find_map(|selector| match selector {
-        NodeSelector::Random(NodeAmount::Nodes(count), None) => Some(*count),
-        _ => None,
-    })
 }
 
 pub fn warn_of_mistakes(program: &Path, extent: &Extent) {

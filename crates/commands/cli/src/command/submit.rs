@@ -18,6 +18,7 @@ use splay_engines::job::task::JobTask;
 use splay_model::quantity::positive_duration;
 use splay_protocol::api::{Health, Submit, Submitted};
 use splay_protocol::release::{RELEASE, check_submitter};
+use splay_report::status::STATUS_MISSING_RESULTS;
 use splay_runtime::program::Program;
 
 use super::run::{JobRun, audit_job};
@@ -148,6 +149,7 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     Program::load(&task.app)?;
     let source = read_program(&task.app)?;
     let mut request = collect_options(&task, &source)?;
+    request.check()?;
     let files = job_files::collect(&task.app, source, &task.files)?;
     let client = target.client()?;
     check_submitter(RELEASE, &client.get::<Health>("/health")?.version).map_err(Failure::Usage)?;
@@ -169,7 +171,8 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
         let options = StayArgs { ends_at_limit: task.flags.ends_at_limit(), ..args.stay };
         let status = stay(client, &submitted, &options, target.json)?;
         if wait && status != ExitCode::from(STATUS_INTERRUPTED) {
-            audit_job(target.client()?, &submitted, &submit.submission, &request.scenario)?;
+            let has_flaw = audit_job(target.client()?, &submitted, &submit.submission, &request.scenario)?;
+            return Ok(with_flaw(status, has_flaw));
         }
         return Ok(status);
     };
@@ -215,9 +218,13 @@ pub fn resubmit(args: ResubmitArgs) -> Result<ExitCode, Failure> {
     if args.stay.wait && status != ExitCode::from(STATUS_INTERRUPTED) {
         let client = args.target.client()?;
         let submission = retry(|| fetch_job(&client, &submitted.id))?.submission;
-        audit_job(client, &submitted, &submission, &Scenario::default())?;
+        return Ok(with_flaw(status, audit_job(client, &submitted, &submission, &Scenario::default())?));
     }
     Ok(status)
+}
+
+fn with_flaw(status: ExitCode, has_flaw: bool) -> ExitCode {
+    if has_flaw && status == ExitCode::SUCCESS { STATUS_MISSING_RESULTS.into() } else { status }
 }
 
 fn stay(client: Client, submitted: &Submitted, stay: &StayArgs, json: bool) -> Result<ExitCode, Failure> {

@@ -27,7 +27,7 @@ const CHOICES: [&[&str]; 18] = [
     &["", "bandwidth=100kbps"],
     &["", "queueing=fifo", "queue=2"],
     &["", "first_port=99"],
-    &["", "list_type=random"],
+    &["list_type=head", "list_type=random"],
     &["", "list_size=2"],
     &["", "groups=a=2,b=25%:up=50kbps", "groups=a=2:cores=3"],
     &["", "faults=crash.faults", "faults=twins.faults", "churn=leave.churn"],
@@ -44,10 +44,14 @@ fn flags_experiments_and_stored_specs_give_the_same_recording() {
     let mut hashes = BTreeSet::new();
     for seed in 1..=12 {
         let mut random = SplitMix64::new(seed);
-        let drawn: Vec<(&str, &str)> = CHOICES
+        let mut drawn: Vec<(&str, &str)> = CHOICES
             .iter()
             .filter_map(|row| row[random.next_u64() as usize % row.len()].split_once('='))
             .collect();
+        let has = |start: &str| drawn.iter().any(|(key, _)| key.starts_with(start));
+        if has("queue") && !has("bandwidth") {
+            drawn.push(("bandwidth", "1Mbps"));
+        }
         let workspace = Workspace::with(PROGRAM);
         workspace.write("crash.faults", "at 0.5s crash 1 for 0.2s");
         workspace.write("twins.faults", "at 0s twin {2}");
@@ -90,5 +94,5 @@ fn the_table_of_seeds_shows_what_the_program_printed() {
         "require 'splay.base'\nevents.run(function() events.sleep(200000) print '= late' end)",
     );
     says(splay(&workspace, "sim app.lua --seeds 1-2 --for 100h"), 0, "  = late\n");
-    says(splay(&workspace, "sim app.lua --seeds 100"), 0, "ran only seed 100");
+    says(splay(&workspace, "sim app.lua --seeds 100-100"), 0, "seed 100 passed");
 }

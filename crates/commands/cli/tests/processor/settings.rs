@@ -30,12 +30,6 @@ fn a_group_overrides_the_cores_of_all_nodes() {
 }
 
 #[test]
-fn cores_after_a_comma_get_a_warning() {
-    let outcome = simulate(&Workspace::with(""), "1s", &["--groups=replicas=2,cores=8"]);
-    assert!(outcome.err.contains("`cores=8` is a group of its own"), "{outcome:#?}");
-}
-
-#[test]
 #[ignore = "full tier: runs in real time"]
 fn real_sockets_have_the_same_cores() {
     assert_rounds(&Workspace::with(ROUNDS).run(3, &CORES).ended(0).out);

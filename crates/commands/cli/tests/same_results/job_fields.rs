@@ -60,7 +60,7 @@ fn churn_changes_the_same_things() {
     let options = [
         "--churn a.trace",
         "--churn a.trace --list-type random --list-size 3",
-        "--churn a.churn --list-size 4",
+        "--churn a.churn --list-type head --list-size 4",
         "--churn a.trace --faults a.faults",
     ];
     for (seed, options) in (1..).zip(options) {

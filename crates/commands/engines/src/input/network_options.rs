@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splay_common::failure::Failure;
 use splay_model::faults::BurstyLoss;
 use splay_model::groups::Groups;
-use splay_model::quantity::{check_delay_unit, duration, rate, share};
+use splay_model::quantity::{check_delay_unit, check_share_unit, duration, rate, share};
 use splay_model::queues::Queues;
 use splay_model::seed::Seed;
 use splay_model::topology::access_links;
@@ -212,7 +212,11 @@ impl NetworkOptions {
         NetworkOptions { latency: latency(text).ok(), ..self.clone() }
     }
 
-    /// Refuses delays that are whole numbers without a unit.
+    pub fn queues(&self) -> Queues {
+        self.queues.queues()
+    }
+
+    /// Refuses delays and shares that are whole numbers without a unit.
     pub fn check_units(&self) -> Result<(), Failure> {
         self.topology.as_deref().map_or(Ok(()), check_generator_units)?;
         for (name, texts) in [("--latency", self.latency.texts()), ("--jitter", self.jitter.texts())] {
@@ -222,6 +226,10 @@ impl NetworkOptions {
             for (_, value) in values.enumerate().filter(|(index, _)| !is_shape(*index)) {
                 check_delay_unit(value).map_err(|message| Failure::Usage(format!("{name}: {message}")))?;
             }
+        }
+        for (name, texts) in [("--loss", self.loss.texts()), ("--duplicate", self.duplicate.texts())] {
+            let Some(text) = texts.first() else { continue };
+            check_share_unit(text).map_err(|message| Failure::Usage(format!("{name}: {message}")))?;
         }
         Ok(())
     }

@@ -1,5 +1,7 @@
 //! Reads and checks the scripts that `--churn` and `--faults` name.
 
+mod timing;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -38,8 +40,10 @@ pub struct ScenarioSource<'a> {
 pub struct Scenario {
     /// Starts and stops of nodes.
     pub churn: Option<ExpandedChurn>,
-    /// The file of churn, if it has warnings.
-    warned: Option<PathBuf>,
+    /// The name of the churn in messages.
+    churn_path: PathBuf,
+    /// The churn and the faults are in the same script.
+    is_one_script: bool,
     /// The script with rules of faults, and its file.
     faults: Option<(PathBuf, Script)>,
 }
@@ -50,8 +54,9 @@ pub fn initial_instances(churn: Option<&Path>, instances: u32) -> Option<u32> {
 }
 
 impl Scenario {
-    pub fn of_churn(churn: Option<ExpandedChurn>) -> Scenario {
-        Scenario { churn, ..Scenario::default() }
+    /// Adds churn that has been read from `path`.
+    pub fn with_churn(self, path: &Path, churn: Option<ExpandedChurn>) -> Scenario {
+        Scenario { churn, churn_path: path.to_owned(), ..self }
     }
 
     /// Reads the files. Each may have rules of churn and of faults, but only one file may have rules of a kind.
@@ -82,7 +87,7 @@ impl Scenario {
             }
             let loaded = churn::interpret(&text, source.initial, source.groups, &source.sites, &settings)
                 .map_err(wrong)?;
-            self.warned = (!loaded.warnings.is_empty()).then(|| path.to_owned());
+            self.churn_path = path.to_owned();
             if self.churn.replace(loaded).is_some() {
                 let message = format!("{}: the --churn file already contains churn rules", path.display());
                 return Err(Failure::Usage(message));
@@ -90,6 +95,7 @@ impl Scenario {
         }
         let Some(mut script) = script.filter(|script| !script.faults.is_empty()) else { return Ok(()) };
         traces::read(&mut script, path)?;
+        self.is_one_script = has_churn;
         if self.faults.replace((path.to_owned(), script)).is_some() {
             let message = format!("{}: the --churn file already contains faults", path.display());
             return Err(Failure::Usage(message));
@@ -137,8 +143,8 @@ impl Scenario {
 
     /// Prints the warnings about the file of churn on standard error.
     pub fn warn(&self) {
-        if let (Some(path), Some(churn)) = (&self.warned, &self.churn) {
-            churn::warn(path, &churn.warnings);
+        if let Some(churn) = &self.churn {
+            churn::warn(&self.churn_path, &churn.warnings);
         }
     }
 
@@ -243,6 +249,14 @@ impl Scenario {
         script.faults.retain(|rule| !rule.fault.is_churn());
         job.faults = (!script.faults.is_empty()).then(|| script.to_string());
         Ok(())
+    }
+
+    /// Refuses a churn rule whose amount rounds to no nodes.
+    pub fn check_amounts(&self) -> Result<(), Failure> {
+        match self.churn.as_ref().and_then(|churn| churn.empty_rule.clone()) {
+            Some(error) => Err(Failure::Source { path: self.churn_path.clone(), error }),
+            None => Ok(()),
+        }
     }
 
     /// Refuses faults that work on real sockets, but not on several machines.

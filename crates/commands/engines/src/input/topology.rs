@@ -8,7 +8,7 @@ use splay_common::failure::Failure;
 use splay_import::latency::LatencyOptions;
 use splay_import::text::decode;
 use splay_model::groups::{Group, Groups};
-use splay_model::quantity::check_delay_unit;
+use splay_model::quantity::{check_delay_unit, check_share_unit};
 use splay_model::seed::Seed;
 use splay_model::topology::{Generator, Pins, Shape, SiteNames, Sites, Topology};
 use splay_protocol::submission::Emulation;
@@ -159,12 +159,16 @@ pub struct LoadedTopology {
     pub text: Option<String>,
 }
 
-/// Refuses latencies in `star:latency=20` that have no unit.
+/// Refuses latencies and losses without a unit, as in `star:latency=20`.
 pub fn check_generator_units(topology: &str) -> Result<(), Failure> {
     let settings = topology.split([':', ',']).filter_map(|setting| setting.split_once('='));
-    for (key, value) in settings.filter(|(key, _)| Generator::is_named(topology) && key.ends_with("latency"))
-    {
-        check_delay_unit(value).map_err(|message| Failure::Usage(format!("{key}: {message}")))?;
+    for (key, value) in settings.filter(|_| Generator::is_named(topology)) {
+        let checked = match key {
+            _ if key.ends_with("latency") => check_delay_unit(value),
+            _ if key.ends_with("loss") => check_share_unit(value),
+            _ => Ok(()),
+        };
+        checked.map_err(|message| Failure::Usage(format!("{key}: {message}")))?;
     }
     Ok(())
 }

@@ -66,7 +66,7 @@ options! {
         #[arg(long, value_name = "TYPE", value_parser = list_type)]
         #[arg(help_heading = "Instances", hide_short_help = true)]
         pub list_type: Option<ListType>,
-        /// Limit each instance's node list to K nodes [default: all].
+        /// Limit each instance's node list to K nodes; needs --list-type [default: all].
         #[arg(long, value_name = "K", value_parser = whole::<u32>)]
         #[arg(help_heading = "Instances", hide_short_help = true)]
         pub list_size: Option<u32>,

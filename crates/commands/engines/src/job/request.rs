@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use splay_common::failure::Failure;
+use splay_model::ListType;
 use splay_model::churn::ExpandOptions;
 use splay_model::groups::Group;
 use splay_model::script::{Script, is_script_text, split_rules};
@@ -35,12 +36,29 @@ pub struct JobRequest {
     pub spec: TestbedSpec,
 }
 
+impl JobRequest {
+    /// Refuses a [mistaken request](crate::spec::RunSpec::check_request).
+    pub fn check(&self) -> Result<(), Failure> {
+        self.spec.common.check_lists()?;
+        // The controller says what is wrong with a topology that can't be read.
+        let limits_bandwidth = |text: &str| {
+            splay_import::topology::parse(text).map_or(true, |topology| topology.limits_bandwidth())
+        };
+        let has_bandwidth = || Ok(self.submission.topology.as_deref().is_some_and(limits_bandwidth));
+        self.spec.check_request(&self.scenario, self.submission.emulation.queues(), has_bandwidth)
+    }
+}
+
 /// Reads all sources. `source` is the program's text. The arguments from behind `--` replace those of other sources.
 pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Failure> {
     let JobTask { app, config, flags, arguments, .. } = task;
     let mut submission = if flags.has_own_testbed { job_defaults() } else { Submission::default() };
     let mut options = JobOptions { etcd: submission.etcd, ..JobOptions::default() };
     OptionFile { path: app, options: &mut options }.read_header(source)?;
+    // In the headers of the original SPLAY, a size alone means a head list.
+    if options.list_size.is_some() {
+        options.list_type.get_or_insert(ListType::Head);
+    }
     if let Some(path) = config {
         OptionFile { path, options: &mut options }.read_toml(&read(path)?)?;
     }
@@ -49,7 +67,8 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         options.arguments.clone_from(arguments);
     }
     options.apply(&mut submission).map_err(Failure::Usage)?;
-    let JobOptions { native, groups: declared, churn, faults, mut topology, latency, .. } = options;
+    let JobOptions { native, groups: declared, churn, faults, mut topology, latency, list_type, .. } =
+        options;
     let faults = faults.map(PathBuf::from);
     let file = churn.as_ref().filter(|churn| !is_script_text(churn)).map(PathBuf::from);
     submission.churn = file.as_deref().map(read).transpose()?.or(churn.as_deref().map(split_rules));
@@ -87,12 +106,15 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         let placed = PlacedTopology::new(topology, nodes, &groups, seed, is_shuffled)?;
         submission.topology = Some(placed.submit(&mut submission.emulation));
     }
-    let mut scenario = Scenario::of_churn(expanded.clone());
+    let mut scenario = Scenario::default();
     if let Some(path) = &faults {
         scenario = Scenario::load(&ScenarioSource { faults: Some(path), ..ScenarioSource::default() })?;
-        if std::mem::replace(&mut scenario.churn, expanded.clone()).is_some() {
+        if scenario.churn.is_some() {
             return Err(Failure::Usage(format!("{}: pass churn rules with --churn", path.display())));
         }
+    }
+    scenario = scenario.with_churn(file.as_deref().unwrap_or(Path::new("churn")), expanded.clone());
+    if faults.is_some() {
         scenario.check_real(true)?;
         scenario = scenario.with_groups(&groups, nodes, &sites)?;
         scenario.submit_faults(&mut submission, nodes, seed)?;
@@ -110,7 +132,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         churn_seed: expanded.as_ref().and_then(ExpandedChurn::seed),
         faults,
         grace: Duration::try_from_secs_f64(submission.grace_time).unwrap_or_default(),
-        list_type: submission.list_type,
+        list_type: if submission.list_size > 0 { list_type } else { Some(submission.list_type) },
         list_size: Some(submission.list_size).filter(|&size| size > 0),
         seed: submission.seed,
         time_limit: Duration::try_from_secs_f64(submission.max_time).ok(),
@@ -188,6 +210,25 @@ mod tests {
         assert_eq!(own, job_defaults().limits);
         assert!(own.max_send_bytes > limits(&[]).max_send_bytes);
         assert_eq!(limits(&["--own-testbed", "--memory", "1MiB"]).max_memory_bytes, 1 << 20);
+    }
+
+    #[test]
+    fn a_mistaken_job_is_refused() {
+        let old_header = "BEGIN SPLAY RESOURCES RESERVATION\nlist_size 3\nEND SPLAY RESOURCES RESERVATION";
+        for (source, words, is_refused) in [
+            ("", &["--list-size=3"][..], true),
+            ("", &["--list-size=3", "--list-type=head"], false),
+            (old_header, &[], false),
+            ("", &["--for=30s", "--faults=at 1m crash 1"], true),
+            ("", &["-n=4", "--for=30s", "--churn=at 1m leave 1"], true),
+            ("", &["-n=4", "--churn=at 1m leave 1%"], true),
+            ("", &["-n=4", "--groups=a=1%"], true),
+            ("", &["--queue=5", "--latency=5ms"], true),
+            ("", &["--queue=5", "--topology=star:bandwidth=1Mbps"], false),
+        ] {
+            let request = collect_options(&task("a.lua", words), source.as_bytes()).unwrap();
+            assert_eq!(request.check().is_err(), is_refused, "{source} {words:?}");
+        }
     }
 
     #[test]

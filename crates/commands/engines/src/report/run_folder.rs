@@ -9,7 +9,6 @@ use splay_reporters::RunSink;
 use splay_reporters::results::Results;
 use splay_reporters::terminal::{OutputStyle, Verbosity};
 use splay_reporters::views::ViewFile;
-use splay_reporters::warnings::warn;
 use splay_simulator::simulation::nodes;
 
 use crate::input::churn::ExpandedChurn;
@@ -37,17 +36,6 @@ impl RunFolder {
         spec: &RunSpec<impl spec::Engine>,
         churn: Option<&ExpandedChurn>,
     ) -> Result<RunFolder, Failure> {
-        for group in spec.groups.rounded_away() {
-            let nodes = spec.groups.nodes();
-            warn(&format!(
-                "the group `{group}` has no members, because its share of {nodes} nodes rounds to zero"
-            ));
-        }
-        if let Some((group, _)) = spec.groups.sizes().skip(1).find(|(group, _)| group.name() == "cores") {
-            warn(&format!(
-                "`{group}` is a group of its own; to set a group's cores, use a colon, as in replicas=5:cores=8"
-            ));
-        }
         let started = Timestamp::now();
         let id = format!("{:04x}", rand::random::<u16>());
         let results = Results::create(&args.runs, &spec.name, started, &id)?;

@@ -50,7 +50,7 @@ use task::RunTask;
 
 pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
     clock::make_steady();
-    let (scenario, plan) = task.resolve(false)?;
+    let (scenario, plan) = task.resolve_request(false)?;
     let mut spec = task.spec;
     scenario.warn();
     let program = Arc::new(spec.load_program()?);
@@ -82,12 +82,17 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
     splay_runtime::memory::record_shortages_in(results.folder());
     crate::memory_guard::watch(move || drop(shortage.send(DispatcherInput::OutOfMemory)))?;
     let mut dispatcher = Dispatcher::new(run_plan(&spec, &program), sink);
-    let lists =
-        NodeLists::new(folder.id.clone(), nodes, spec.common.list_type, spec.common.list_size, spec.seed())?
-            .with_name("", &spec.environment())
-            .with_sites(folder.sites.clone())
-            .with_etcd(&job_store::open()?)
-            .with_start(clock::now());
+    let lists = NodeLists::new(
+        folder.id.clone(),
+        nodes,
+        spec.common.list_type(),
+        spec.common.list_size,
+        spec.seed(),
+    )?
+    .with_name("", &spec.environment())
+    .with_sites(folder.sites.clone())
+    .with_etcd(&job_store::open()?)
+    .with_start(clock::now());
     let config = EngineConfig {
         workers: spec.engine.workers(),
         instances: spec.instances,
@@ -114,6 +119,7 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
     {
         dispatcher.sink.depart(departure);
     }
+    dispatcher.sink.set_wrote_files(splay_files::uses::has_written());
     let status = dispatcher.sink.finish()?;
     if task.output.profile {
         profile::write(&take_profile(), results)?;

@@ -156,7 +156,7 @@ impl LocalSpec {
     pub(super) fn resolve(&mut self, is_remote: bool) -> Result<Scenario, Failure> {
         let real = &mut self.engine.real;
         real.topology = real.topology.take().or(real.topology_of_latency.take());
-        let scenario = Scenario::load(&self.scenario_source())?;
+        let scenario = self.load_scenario()?;
         if is_remote {
             scenario.check_testbed()?;
         }
@@ -164,7 +164,6 @@ impl LocalSpec {
         let churn = scenario.churn.as_ref();
         check_size(churn)?;
         let (nodes, groups) = divide(&self.common.groups, self.common.size, churn, u16::MAX.into())?;
-        self.warn_of_unused_size(churn);
         self.set_nodes(nodes, groups);
         if self.common.sandbox || is_remote {
             self.read_header();

@@ -45,6 +45,19 @@ impl RunTask {
         Ok((scenario, plan))
     }
 
+    /// Like [`RunTask::resolve`], for a new run: it also refuses a [mistaken request](crate::spec::RunSpec::check_request).
+    pub fn resolve_request(&mut self, is_remote: bool) -> Result<(Scenario, Option<FaultPlan>), Failure> {
+        self.spec.common.check_lists()?;
+        let (scenario, plan) = self.resolve(is_remote)?;
+        let real = &self.spec.engine.real;
+        let has_bandwidth = || {
+            let placed = super::placed_topology(&self.spec, real)?;
+            Ok(placed.is_some_and(|placed| placed.loaded.topology.limits_bandwidth()))
+        };
+        self.spec.check_request(&scenario, real.queues.queues(), has_bandwidth)?;
+        Ok((scenario, plan))
+    }
+
     /// The arguments with which `splay` executes this task.
     pub fn arguments(&self) -> Vec<OsString> {
         task::arguments("run", &self.spec.common.app, self)

@@ -5,10 +5,8 @@ use std::ffi::OsStr;
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::time::Duration;
 
 use clap::{Args, Parser, ValueHint};
-use splay_common::failure::print_status;
 use splay_simulator::simulation::MAX_INSTANCES;
 
 use super::spec::{SearchRules, Sim, SimSpec};
@@ -69,11 +67,9 @@ Exit status:
   6    results, a picture or output cannot be written
   9    --verify: the two runs differ
   15   a splay.check history took too long to check; increase --check-time
+  16   the run has a flaw: for example, it was still busy after 1h, and had no --for
   70   a worker crashed (a bug in splay)
   130  interrupted";
-
-/// The default of `splay sim --for`.
-pub const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(3600);
 
 /// An application and its simulated environment.
 #[derive(Debug, Clone, Args)]
@@ -98,7 +94,7 @@ impl WorldArgs {
 /// Run an application in virtual time, on a simulated network.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = SHORT_EXAMPLES, after_long_help = EXAMPLES)]
-#[command(mut_arg("time_limit", |limit| limit.default_value("1h").help("Stop after this much virtual time")))]
+#[command(mut_arg("time_limit", |limit| limit.help("Stop after this much virtual time [default: 1h, or longer for a script]")))]
 pub struct SimArgs {
     #[command(flatten)]
     pub world: WorldArgs,
@@ -154,7 +150,11 @@ const MAX_SEEDS: u64 = 100_000;
 
 /// A list of seeds: `1-20` or `3,7`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seeds(Vec<u64>);
+pub struct Seeds {
+    list: Vec<u64>,
+    /// It was written as one number, without a range.
+    is_bare: bool,
+}
 
 impl FromStr for Seeds {
     type Err = String;
@@ -177,15 +177,16 @@ impl FromStr for Seeds {
             // A seed counts once.
             seeds.extend((first..=last).filter(|seed| seen.insert(*seed)));
         }
-        Ok(Seeds(seeds))
+        Ok(Seeds { list: seeds, is_bare: !text.contains(['-', ',']) })
     }
 }
 
 impl fmt::Display for Seeds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let runs = self.0.chunk_by(|a, b| a.checked_add(1) == Some(*b));
+        let runs = self.list.chunk_by(|a, b| a.checked_add(1) == Some(*b));
         let parts = runs.map(|run| match run {
             [first, .., last] => format!("{first}-{last}"),
+            [one] if self.list.len() == 1 && !self.is_bare => format!("{one}-{one}"),
             [one] => one.to_string(),
             [] => String::new(),
         });
@@ -195,16 +196,17 @@ impl fmt::Display for Seeds {
 
 impl Seeds {
     pub fn list(&self) -> &[u64] {
-        &self.0
+        &self.list
     }
-}
 
-/// Says so if a list is one seed that could have been meant as a count.
-pub fn note_single_seed(seeds: &[u64]) {
-    if let [seed @ 2..=MAX_SEEDS] = seeds {
-        print_status(&format!(
-            "note: this uses only seed {seed}; for {seed} seeds, write the range 1-{seed}"
-        ));
+    /// Refuses a single seed that could have been meant as a count.
+    pub fn check(&self) -> Result<(), String> {
+        match self.list[..] {
+            [seed @ 2..=MAX_SEEDS] if self.is_bare => Err(format!(
+                "{seed} could be a count or a seed: write 1-{seed} for {seed} seeds, or {seed}-{seed} for that one alone"
+            )),
+            _ => Ok(()),
+        }
     }
 }
 
@@ -214,9 +216,15 @@ mod tests {
 
     #[test]
     fn lists_of_seeds() {
-        assert_eq!("1-3,7".parse(), Ok(Seeds(vec![1, 2, 3, 7])));
-        assert_eq!("0".parse(), Ok(Seeds(vec![0])));
-        assert_eq!("3,2-4,3".parse(), Ok(Seeds(vec![3, 2, 4])));
+        let seeds = |text: &str| text.parse::<Seeds>().unwrap();
+        assert_eq!(seeds("1-3,7").list(), [1, 2, 3, 7]);
+        assert_eq!(seeds("0").list(), [0]);
+        assert_eq!(seeds("3,2-4,3").list(), [3, 2, 4]);
+        assert_eq!(
+            ["1", "10", "10-10", "3,7"].map(|text| seeds(text).check().is_ok()),
+            [true, false, true, true]
+        );
+        assert_eq!(seeds("10-10").to_string(), "10-10");
         assert_eq!("1-3,7,5,6".parse::<Seeds>().unwrap().to_string(), "1-3,7,5-6");
         for bad in ["", "a", "3-1", "1-", "1-99999999999"] {
             assert!(bad.parse::<Seeds>().is_err(), "{bad}");

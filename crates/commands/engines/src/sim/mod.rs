@@ -31,7 +31,7 @@ use task::SimTask;
 pub fn check(task: SimTask) -> Result<(), Failure> {
     task.spec.engine.network.check_units()?;
     let spec = task.resolve()?.spec;
-    options::warn_about_queues(&options::network(&spec)?, &options::scenario(&spec)?);
+    options::network(&spec)?;
     Ok(())
 }
 
@@ -42,8 +42,9 @@ pub fn execute(args: SimArgs) -> Result<ExitCode, Failure> {
         task.spec.working_directory = std::env::current_dir().ok();
         return if task.is_prefix { prefix::serve(&task) } else { run::run(&task, None) };
     }
-    args.world.engine.network.check_units()?;
+    SimTask::of(&args).spec.check()?;
     if let Some(list) = args.seeds.clone() {
+        list.check().map_err(|problem| Failure::Usage(format!("--seeds: {problem}")))?;
         return seeds::run(&args, &list);
     }
     if args.verify {

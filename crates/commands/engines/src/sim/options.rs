@@ -1,10 +1,9 @@
 //! Creates the configuration of a simulation from its spec.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use splay_common::failure::Failure;
-use splay_model::faults::Fault;
 use splay_model::scenario::ScenarioConfig;
 use splay_model::script::Script;
 use splay_model::topology::Sites;
@@ -105,7 +104,7 @@ pub fn configuration(
         environment: spec.environment(),
         instances: spec.instances,
         port: engine.port,
-        list_type: spec.common.list_type,
+        list_type: spec.common.list_type(),
         list_size: spec.common.list_size,
         seed: spec.seed(),
         max_memory_bytes: spec.common.max_memory_bytes.map(|bytes| bytes as usize),
@@ -126,23 +125,10 @@ pub fn configuration(
     })
 }
 
-/// Whether any link, node or fault limits the bandwidth.
-fn limits_bandwidth(network: &NetworkConfig, scenario: &Scenario) -> bool {
-    let has_limits = |model: &ModelConfig| {
+/// Whether any link or node has a bandwidth.
+pub fn limits_bandwidth(network: &NetworkConfig) -> bool {
+    network.model.as_ref().is_some_and(|model| {
         model.limits_hosts()
             || matches!(&model.base, DelaySource::Topology(topology) if topology.limits_bandwidth())
-    };
-    let mut rules = scenario.faults().into_iter().flat_map(|script| &script.faults);
-    network.model.as_ref().is_some_and(has_limits)
-        || rules.any(|rule| matches!(rule.fault, Fault::Bandwidth(..) | Fault::Access(..)))
-}
-
-/// Warns of options for queues in a network that has none.
-pub fn warn_about_queues(network: &NetworkConfig, scenario: &Scenario) {
-    static ONCE: Once = Once::new();
-    let sets_queues =
-        network.model.as_ref().is_some_and(|model| model.is_fifo || model.queue_packets.is_some());
-    if sets_queues && !limits_bandwidth(network, scenario) {
-        ONCE.call_once(|| warn("no link has a bandwidth, so no packet waits in a queue; add --bandwidth"));
-    }
+    })
 }

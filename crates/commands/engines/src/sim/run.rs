@@ -7,6 +7,7 @@ use std::time::Duration;
 use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_common::shell::shell_line;
+use splay_model::departure::{Cause, Departure};
 use splay_model::quantity::duration_text;
 use splay_report::Engine;
 use splay_report::event::StopCause;
@@ -26,7 +27,7 @@ use super::memory::{self, MemoryForecast};
 use super::prefix::ForkedRun;
 use super::run_reporter::{RunReporter, append_to, lock};
 use super::saved_failure::SavedFailure;
-use super::spec::SimSpec;
+use super::spec::{DEFAULT_TIME_LIMIT, SimSpec};
 use super::task::{PageFile, SimTask};
 use super::{options, recording};
 use crate::report::draw::draw;
@@ -39,6 +40,10 @@ const PRINTED_ENTRIES: usize = 20;
 
 /// Number of last entries from which they are chosen.
 const TAIL_ENTRIES: usize = 4096;
+
+/// Nobody knows whether such a program was about to measure something, and its rates would cover a time that nobody chose.
+const CUT_OFF: &str =
+    "the program was still running after the default limit of 1 h; set the run's length with --for";
 
 /// Name of a run's page in its results.
 const PAGE_FILE: &str = "page.html";
@@ -58,7 +63,6 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     let scenario = options::scenario(spec)?;
     scenario.warn();
     options::warn_of_disk_faults(spec, scenario.faults(), false);
-    options::warn_about_queues(&network, &scenario);
     let head = task.page.as_ref().map(|_| spec.page_head()).transpose()?;
     let (mut recorder, recording) = match &task.record {
         Some(path) => {
@@ -120,6 +124,10 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     }
 
     let cause = simulate(&mut simulation, &reporter, &interrupt, spec.common.deadline())?;
+    let is_at_default_limit = cause == Some(StopCause::TimeLimit) && spec.has_default_limit;
+    if is_at_default_limit && scenario.end() < DEFAULT_TIME_LIMIT && !simulation.is_at_rest() {
+        lock(&reporter).depart(Departure::flaw(Cause::Request, CUT_OFF));
+    }
     let tail = match cause {
         Some(StopCause::Violated) => simulation.recorder().borrow().tail(TAIL_ENTRIES),
         _ => Vec::new(),

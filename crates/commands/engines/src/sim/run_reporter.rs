@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use splay_common::failure::Failure;
+use splay_model::departure::Departure;
 use splay_model::quantity::short_duration_text;
 use splay_model::scenario::ScenarioReport;
 use splay_model::seed::Seed;
@@ -198,6 +199,10 @@ impl RunReporter {
         bar.tick();
     }
 
+    pub fn depart(&mut self, departure: Departure) {
+        self.sink.depart(departure);
+    }
+
     /// Records that all instances are being stopped.
     pub fn stop(&mut self, cause: StopCause, at: Duration) {
         self.sink.stop(cause, at);
@@ -245,6 +250,7 @@ impl RunReporter {
         if let Some(departure) = splay_drivers::system::refused_writes::take_departure(None) {
             self.sink.depart(departure);
         }
+        self.sink.set_wrote_files(splay_files::uses::has_written());
         self.sink.write_results()?;
         let Snapshot { sample, entries, hash, results_hash } = self.snapshot;
         let taken = self.begun.elapsed();

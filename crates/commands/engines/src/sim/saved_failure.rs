@@ -15,7 +15,6 @@ use splay_common::program_files::read_file;
 use splay_common::shell::shell_line;
 use splay_common::shipped;
 use splay_files::paths::plain;
-use splay_report::NO_FAILURE;
 use splay_reporters::history_files::HISTORIES;
 use splay_reporters::results::{ReadError, Results, read_if_present};
 
@@ -74,6 +73,20 @@ fn report_beside(script: &Path, seed: u64) -> Result<Option<Value>, ReadError> {
     Ok(report.filter(|report| report["violation"][run]["seed"] == seed))
 }
 
+/// Whether a run uses the script and the seed of a saved failure.
+pub(super) fn is_repeated_by(spec: &SimSpec) -> Result<bool, ReadError> {
+    Ok(find_report(spec)?.is_some())
+}
+
+fn find_report(spec: &SimSpec) -> Result<Option<(&Path, Value)>, ReadError> {
+    for script in spec.inputs() {
+        if let Some(report) = report_beside(script, spec.seed().number)? {
+            return Ok(Some((script, report)));
+        }
+    }
+    Ok(None)
+}
+
 fn other_release(report: &Value) -> Option<String> {
     match report["version"].as_str() {
         Some(RELEASE) => None,
@@ -106,14 +119,7 @@ pub(super) struct SavedFailure {
 impl SavedFailure {
     /// Announces a run that repeats a saved failure. Returns `None` for any other run.
     pub fn open(spec: &SimSpec) -> Result<Option<SavedFailure>, Failure> {
-        let mut found = None;
-        for script in spec.inputs() {
-            if let Some(report) = report_beside(script, spec.seed().number)? {
-                found = Some((script, report));
-                break;
-            }
-        }
-        let Some((script, report)) = found else { return Ok(None) };
+        let Some((script, report)) = find_report(spec)? else { return Ok(None) };
         let (other_release, mut is_edited) = (other_release(&report), false);
         if let Some(release) = &other_release {
             print_status(&format!("repeating a saved failure that {release} found"));
@@ -126,7 +132,7 @@ impl SavedFailure {
                 None => "repeating a saved failure; the program hasn't changed since".to_owned(),
             });
         }
-        Ok(Some(SavedFailure { other_release, is_edited, hunt: hunt_from(spec, &report) }))
+        Ok(Some(SavedFailure { other_release, is_edited, hunt: hunt_from(spec) }))
     }
 
     /// Says how much it means that the run has passed.
@@ -146,14 +152,14 @@ impl SavedFailure {
 }
 
 /// The hunt that keeps a saved failure's nodes, network and faults, and tries other seeds and orders of packets.
-fn hunt_from(spec: &SimSpec, report: &Value) -> String {
+fn hunt_from(spec: &SimSpec) -> String {
     let mut spec = spec.clone();
     // A search cuts a failing run off right after its violation, which may come later now.
     spec.common.time_limit = spec.common.time_limit.map(|limit| limit * 2);
+    spec.has_default_limit = false;
     spec.common.plot.clear();
     spec.engine.rules = SearchRules::default();
-    let counts_errors = report["violation"]["name"] == NO_FAILURE;
-    let mut words = spec.command_line_with(counts_errors.then(|| "--failures".to_owned()).as_slice());
+    let mut words = spec.command_line_with(&[]);
     words[1] = "hunt".to_owned();
     shell_line(&words)
 }

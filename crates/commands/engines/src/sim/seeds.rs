@@ -19,7 +19,7 @@ use splay_reporters::summary::Summary;
 use splay_reporters::warnings;
 use splay_runtime::program::Program;
 
-use super::args::{Seeds, SimArgs, note_single_seed};
+use super::args::{Seeds, SimArgs};
 use super::run_reporter::{SIMULATION, SimulationFile};
 use super::spec::SimSpec;
 use super::task::SimTask;
@@ -71,7 +71,6 @@ impl SeedResult {
 /// Runs all seeds and prints a table.
 pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
     let spec = SimSpec::simulated(args)?;
-    note_single_seed(seeds.list());
     // The command for a single seed is in that seed's folder.
     let more = ["--seeds".to_owned(), seeds.to_string()];
     Program::load(&spec.common.app)?;
@@ -105,12 +104,8 @@ pub fn run(args: &SimArgs, seeds: &Seeds) -> Result<ExitCode, Failure> {
     print_departures(&rows);
     let passed = rows.iter().filter(|row| row.status == 0).count();
     let outcome_of = |row: &SeedResult| if row.status == 0 { "passed" } else { "failed" };
-    let outcome = match (seeds.list(), &rows[..]) {
-        ([seed], [row]) if *seed > 1 => {
-            let verdict = outcome_of(row);
-            format!("ran only seed {seed}, which {verdict} (for {seed} runs, write --seeds 1-{seed})")
-        }
-        (_, [row]) => format!("seed {} {}", row.seed, outcome_of(row)),
+    let outcome = match &rows[..] {
+        [row] => format!("seed {} {}", row.seed, outcome_of(row)),
         _ => format!("{passed} of {} seeds passed", rows.len()),
     };
     print_status(&format!("{outcome}, results in {}", results.folder().display()));

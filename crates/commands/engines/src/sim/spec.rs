@@ -16,6 +16,7 @@ use splay_simulator::simulation::{MAX_INSTANCES, SLICE};
 
 use super::args::SimArgs;
 use super::task::SimTask;
+use super::{options, saved_failure};
 use crate::input::groups::{check_pins, divide};
 use crate::input::jit::Jit;
 use crate::input::network_options::NetworkOptions;
@@ -153,7 +154,11 @@ impl SimSpec {
     }
 
     /// Counts the instances, fills in the defaults, and rejects options that don't work together.
-    pub fn resolve(mut self) -> Result<SimSpec, Failure> {
+    pub fn resolve(self) -> Result<SimSpec, Failure> {
+        Ok(self.resolve_with_scripts()?.0)
+    }
+
+    fn resolve_with_scripts(mut self) -> Result<(SimSpec, Scenario), Failure> {
         let Common { churn, faults, .. } = &self.common;
         // Other processes and replays read the files again.
         if let Some(path) = [churn, faults].into_iter().flatten().find(|path| is_pipe(path)) {
@@ -168,11 +173,27 @@ impl SimSpec {
         if self.common.sandbox {
             self.read_header();
         }
-        self.count_instances()?;
+        let scenario = self.count_instances()?;
+        if self.common.time_limit.is_none() {
+            (self.common.time_limit, self.has_default_limit) = (Some(default_time_limit(&scenario)), true);
+        }
         check_pins(&self.groups, self.engine.topology(), false)?;
         fill_defaults(&mut self.common, &mut self.engine, self.instances);
         self.check_modes()?;
-        Ok(self)
+        Ok((self, scenario))
+    }
+
+    /// Refuses a [mistaken request](RunSpec::check_request) for a new run. The spec isn't resolved yet.
+    pub fn check(&self) -> Result<(), Failure> {
+        self.engine.network.check_units()?;
+        // A hunt has shortened this run, perhaps under the rules of another release.
+        if saved_failure::is_repeated_by(self)? {
+            return Ok(());
+        }
+        self.common.check_lists()?;
+        let (spec, scenario) = self.clone().resolve_with_scripts()?;
+        let has_bandwidth = || Ok(options::limits_bandwidth(&options::network(&spec)?));
+        spec.check_request(&scenario, spec.engine.network.queues(), has_bandwidth)
     }
 
     /// The same run with another seed and number of nodes. With churn, the script decides the number of nodes instead.
@@ -195,20 +216,21 @@ impl SimSpec {
     /// The command that repeats the run, with `more` words after its flags.
     pub fn command_line_with(&self, more: &[String]) -> Vec<String> {
         static SYNTAX: LazyLock<Syntax<Sim>> = LazyLock::new(|| Syntax::of::<SimArgs>("sim"));
-        let options = (self.common.clone(), self.engine.clone());
+        let time_limit = self.common.time_limit.filter(|_| !self.has_default_limit);
+        let options = (Common { time_limit, ..self.common.clone() }, self.engine.clone());
         SYNTAX.command_line(options, |common, engine| fill_defaults(common, engine, self.instances), more)
     }
 
     /// Determines the nodes, their groups and their twins. Fails if the faults don't fit them.
-    fn count_instances(&mut self) -> Result<(), Failure> {
-        let scenario = Scenario::load(&self.scenario_source())?;
+    fn count_instances(&mut self) -> Result<Scenario, Failure> {
+        let scenario = self.load_scenario()?;
         let (nodes, groups) =
             divide(&self.common.groups, self.common.size, scenario.churn.as_ref(), MAX_INSTANCES)?;
         let scenario = scenario.with_groups(&groups, nodes, &self.site_source())?;
         self.twins = scenario.twins(nodes)?;
-        self.warn_of_unused_size(scenario.churn.as_ref());
         self.set_nodes(nodes, groups);
-        scenario.fault_plan(self.instances, self.seed()).map(drop)
+        scenario.fault_plan(self.instances, self.seed())?;
+        Ok(scenario)
     }
 
     /// Rejects the options that need other Lua states, or the interpreter.
@@ -227,6 +249,17 @@ impl SimSpec {
             _ => return Ok(()),
         };
         Err(Failure::Usage(refusal.into()))
+    }
+}
+
+/// Without `--for`, a simulation ends after this time, unless its scripts last longer.
+pub(super) const DEFAULT_TIME_LIMIT: Duration = Duration::from_secs(3600);
+
+fn default_time_limit(scenario: &Scenario) -> Duration {
+    match scenario.stop().filter(|stop| *stop >= DEFAULT_TIME_LIMIT) {
+        // The script ends the run itself, and its last nodes may need time to leave gracefully.
+        Some(stop) => scenario.end().max(stop + DEFAULT_TIME_LIMIT),
+        None => scenario.end().max(DEFAULT_TIME_LIMIT),
     }
 }
 
@@ -379,6 +412,79 @@ mod tests {
         ] {
             assert!(shares(line).unwrap_err().contains(option), "{line}");
         }
+    }
+
+    fn unresolved(line: &str) -> SimSpec {
+        let words: Vec<&str> = ["app.lua"].into_iter().chain(line.split('|')).collect();
+        SimTask::of(&SimArgs::from_words(&words).expect("well-formed")).spec
+    }
+
+    #[test]
+    fn mistaken_requests_are_refused_but_still_resolve() {
+        const LATE: &str = "before any rule of this script takes effect";
+        for (line, refusal) in [
+            ("-n9|--list-size=3", Some("needs --list-type")),
+            ("-n9|--list-size=3|--list-type=head", None),
+            ("-n9|--for=30s|--faults=at 1m crash 50%", Some(LATE)),
+            ("-n9|--for=30s|--faults=at 30s crash 50%; from 1m to 2m loss 1%", Some(LATE)),
+            ("-n9|--for=30s|--faults=at 1m crash 50%; from 29s to 2m loss 1%", None),
+            ("-n9|--for=30s|--churn=at 0s set replacement ratio 50%; at 1m leave 1", Some(LATE)),
+            ("-n9|--for=30s|--churn=at 1s leave 1|--faults=at 1m crash 1", Some(LATE)),
+            ("-n9|--for=30s|--churn=at 1s leave 1; at 1m crash 1", None),
+            ("-n9|--for=30s|--churn=at 1m stop", None),
+            ("-n9|--churn=at 9s stop|--faults=at 1m crash 1", Some("before the churn's last stop")),
+            ("-n9|--faults=at 1s loss 1%; at 2h crash 1", Some("set --for")),
+            ("-n9|--churn=at 1s leave 2%", Some("2% of the 9 live nodes rounds to none")),
+            ("--groups=a=9|--churn=from 1s to 9s const churn 5% of a", Some("less than one node")),
+            ("-n9|--churn=at 1s leave 0%; from 1s to 9s const churn 0%; from 9s to 10s const", None),
+            ("-n9|--groups=attackers=2%", Some("rounds to no members")),
+            ("-n9|--groups=attackers=0%", None),
+            ("--groups=replicas=5,cores=8", Some("after a colon")),
+            ("--loss=1", Some("write 1% or 100%")),
+            ("--duplicate=1", Some("write 1% or 100%")),
+            ("--topology=star:loss=1", Some("write 1% or 100%")),
+            ("--loss=100%", None),
+            ("--queue=5", Some("links with a bandwidth")),
+            ("--queueing=fifo|--groups=home=2:nat", Some("links with a bandwidth")),
+            ("--queue=5|--bandwidth=1Mbps", None),
+            ("--queue=5|--groups=home=2:up=1Mbps", None),
+            ("--queue=5|--topology=star:bandwidth=1Mbps", None),
+            ("--queue=5|--faults=at 1s uplink 1Mbps of {1}", None),
+        ] {
+            let spec = unresolved(line);
+            match (spec.check().map_err(|error| error.to_string()), refusal) {
+                (Ok(()), None) => {}
+                (Err(error), Some(part)) if error.contains(part) => {}
+                (outcome, _) => panic!("{line}: {outcome:?}"),
+            }
+            assert!(spec.resolve().is_ok(), "{line}");
+        }
+    }
+
+    #[test]
+    fn the_default_time_limit_covers_the_scripts() {
+        for (line, minutes) in [
+            ("-n9", 60),
+            ("-n9|--faults=at 5m crash 1", 60),
+            ("-n9|--faults=at 59m crash 1 for 10m", 69),
+            ("-n9|--churn=from 0s to 2h const churn 100%", 120),
+            ("-n9|--churn=at 2h stop", 180),
+            ("-n9|--churn=at 2h stop|--for=1h", 60),
+        ] {
+            let spec = unresolved(line).resolve().unwrap();
+            assert_eq!(spec.common.deadline(), Duration::from_mins(minutes), "{line}");
+            assert_eq!(spec.command_line().contains(&"--for".to_owned()), line.contains("--for"), "{line}");
+        }
+    }
+
+    #[test]
+    fn churn_rules_mean_the_same_in_either_option() {
+        let resolved = |option: &str, script: &str| unresolved(&format!("-n20|{option}={script}")).resolve();
+        for (script, instances) in [("at 20s loss 1%; at 30s join 20", 40), ("at 5s leave 50%", 20)] {
+            let spec = resolved("--faults", script).unwrap();
+            assert_eq!((spec.instances, spec), (instances, resolved("--churn", script).unwrap()));
+        }
+        assert!(resolved("--faults", "at 0s join 20").unwrap_err().to_string().contains("leave out -n"));
     }
 
     #[test]

@@ -48,7 +48,7 @@ impl<E: Options + FromArgMatches + PartialEq> Syntax<E> {
             let mut without = needed.clone();
             without.0.reset("", id, &self.defaults.0);
             without.1.reset("", id, &self.defaults.1);
-            if filled(without.clone()) == wanted {
+            if without.0.check_lists().is_ok() && filled(without.clone()) == wanted {
                 needed = without;
             }
         }

@@ -71,12 +71,12 @@ options!(
         #[arg(help_heading = "Faults", hide_short_help = true)]
         #[serde(rename = "grace_seconds", with = "json::seconds")]
         pub grace: Duration,
-        /// Choose each list's nodes.
-        #[arg(long, value_name = "TYPE", default_value = "head")]
+        /// Choose each list's nodes [default: head].
+        #[arg(long, value_name = "TYPE")]
         #[arg(value_parser = EnumValueParser::<ListKind>::new().map(ListType::from))]
         #[arg(help_heading = "Instances")]
-        pub list_type: ListType,
-        /// Give each instance a list of K nodes [default: all].
+        pub list_type: Option<ListType>,
+        /// Give each instance a list of K nodes; needs --list-type [default: all].
         #[arg(long, value_name = "K", help_heading = "Instances")]
         pub list_size: Option<u32>,
         /// Seed all random choices.
@@ -126,6 +126,10 @@ impl Common {
         self.seed = Some(seed.number);
     }
 
+    pub fn list_type(&self) -> ListType {
+        self.list_type.unwrap_or(ListType::Head)
+    }
+
     pub fn ports_per_instance(&self) -> u16 {
         self.ports.unwrap_or(1)
     }
@@ -143,6 +147,7 @@ impl Common {
     /// Fills in the defaults that a flag can't state by itself.
     pub fn fill_defaults(&mut self) {
         self.list_size.take_if(|size| *size == 0);
+        self.list_type = Some(self.list_type());
         if self.sandbox {
             self.max_memory_bytes.get_or_insert(SANDBOX_MEMORY_BYTES);
         }

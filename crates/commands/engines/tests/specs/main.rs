@@ -179,7 +179,8 @@ fn split(line: &str) -> Vec<String> {
 #[test]
 fn the_repeat_command_leaves_out_what_the_other_options_imply() {
     for (line, expected) in [
-        ("app.lua --seed 1 --for 60m --latency 20ms --grace 5s --list-size 0", "app.lua"),
+        ("app.lua --list-type head --list-size 3", "app.lua --list-type head --list-size 3"),
+        ("app.lua --seed 1 --list-type head --latency 20ms --grace 5s --list-size 0", "app.lua"),
         ("app.lua -n 99 --sandbox --memory 20MiB --lua-states separate", "app.lua -n 99 --sandbox"),
         ("app.lua -n 99 --lua-states shared", "app.lua -n 99"),
         ("app.lua -n 99 --lua-states separate", "app.lua -n 99 --lua-states separate"),
@@ -251,7 +252,7 @@ fn options_json_keeps_the_keys_and_values_of_release_0_6_0() {
         let mut ignored = vec!["version", "working_directory", "command_line"];
         let machines = released["machines"].as_str().map(str::to_owned);
         let today = match (words[1].as_str(), machines) {
-            ("sim", _) => json!(simulated(&words[2..]).unwrap()),
+            ("sim", _) => json!(SimSpec { has_default_limit: false, ..simulated(&words[2..]).unwrap() }),
             ("run", None) => json!(local(&words[2..]).unwrap()),
             ("run", Some(machines)) => {
                 let at = words.iter().position(|word| word == "--on").unwrap();

@@ -66,15 +66,25 @@ pub struct ExpandedScript {
     pub trace: ChurnTrace,
     /// Seed of the random choices.
     pub seed: u64,
-    /// Corrections, and rules without effect.
+    /// Corrections, and steps that were skipped.
     pub warnings: Vec<SourceError>,
+    /// The first rule whose amount rounds to no nodes. Commands refuse it in a new run, but a stored run may have one.
+    pub empty_rule: Option<SourceError>,
+}
+
+/// The result of [`expand_population`].
+pub(super) struct ExpandedPopulation {
+    /// Each node's sessions.
+    pub lines: Vec<Vec<NodeSession>>,
+    pub warnings: Vec<SourceError>,
+    pub empty_rule: Option<SourceError>,
 }
 
 /// Executes the churn rules of a script on a population, and returns the trace.
 pub fn expand(script: &Script, options: &ExpandOptions) -> Result<ExpandedScript, SourceError> {
     let seed = options.seed.or(script.seed).unwrap_or(DEFAULT_SEED);
-    let (lines, warnings) = expand_population(script, options, seed, false)?;
-    Ok(ExpandedScript { trace: trace_of(lines, script)?, seed, warnings })
+    let ExpandedPopulation { lines, warnings, empty_rule } = expand_population(script, options, seed, false)?;
+    Ok(ExpandedScript { trace: trace_of(lines, script)?, seed, warnings, empty_rule })
 }
 
 pub(super) fn trace_of(lines: Vec<Vec<NodeSession>>, script: &Script) -> Result<ChurnTrace, SourceError> {
@@ -86,14 +96,14 @@ pub(super) fn trace_of(lines: Vec<Vec<NodeSession>>, script: &Script) -> Result<
     })
 }
 
-/// Returns each node's sessions, and the warnings. With `is_group`, the script's maximum population is the size of a group,
+/// With `is_group`, the script's maximum population is the size of a group,
 /// whose members are the only nodes.
 pub(super) fn expand_population(
     script: &Script,
     options: &ExpandOptions,
     seed: u64,
     is_group: bool,
-) -> Result<(Vec<Vec<NodeSession>>, Vec<SourceError>), SourceError> {
+) -> Result<ExpandedPopulation, SourceError> {
     if let Some((rule, name)) = script.churn.iter().find_map(|rule| Some((rule, rule.group.as_ref()?))) {
         return Err(rule.span.error(format!("the job has no group `{name}`: see --groups")));
     }
@@ -119,6 +129,7 @@ pub(super) fn expand_population(
         has_replacement_ratio: false,
         warnings,
         warned_of: Vec::new(),
+        empty_rule: None,
     };
     for rule in &rules {
         run.plan(rule);
@@ -127,7 +138,13 @@ pub(super) fn expand_population(
         run.run_task(entry)?;
     }
     let has_sessions = rules.iter().any(|rule| matches!(rule.action, ChurnAction::Sessions(_)));
-    Ok((run.population.into_lines(is_group && has_sessions), run.warnings))
+    if let Some(churn) = run.churns.iter().find(|churn| churn.rest > 0.0 && !churn.has_replaced) {
+        let problem =
+            "this churn replaces less than one node in its whole period; raise it, or use more nodes";
+        run.empty_rule.get_or_insert(churn.span.error(problem));
+    }
+    let lines = run.population.into_lines(is_group && has_sessions);
+    Ok(ExpandedPopulation { lines, warnings: run.warnings, empty_rule: run.empty_rule })
 }
 
 /// A step at a time.
@@ -187,6 +204,7 @@ struct ChurnState<'a> {
     leave: LeaveMode,
     /// Fraction of a node that the next part replaces.
     rest: f64,
+    has_replaced: bool,
     joins_left: u64,
     leaves_left: u64,
     /// Joins that became leaves because the population was full, less leaves that became joins because it was
@@ -206,6 +224,7 @@ struct Expander<'a> {
     warnings: Vec<SourceError>,
     /// Line and warning, so that a rule warns once.
     warned_of: Vec<(u32, &'static str)>,
+    empty_rule: Option<SourceError>,
 }
 
 impl<'a> Expander<'a> {
@@ -243,7 +262,15 @@ impl<'a> Expander<'a> {
         };
         let index = self.churns.len();
         let leave = churn.leave;
-        self.churns.push(ChurnState { span, leave, rest: 0.0, joins_left: 0, leaves_left: 0, exchanged: 0 });
+        self.churns.push(ChurnState {
+            span,
+            leave,
+            rest: 0.0,
+            has_replaced: false,
+            joins_left: 0,
+            leaves_left: 0,
+            exchanged: 0,
+        });
         let edge = |part: u32| {
             let seconds = from.as_secs_f64() + length * f64::from(part) / parts;
             Duration::from_millis((seconds * 1e3).round() as u64).clamp(from, to)
@@ -291,7 +318,7 @@ impl<'a> Expander<'a> {
                 let count = self.nodes(span, amount)?;
                 self.spread(rule, count, || Task::Leave(span, leave, None))?;
             }
-            ChurnAction::Const => self.warn(span, "`const` without churn changes nothing"),
+            ChurnAction::Const => {}
             ChurnAction::Stop(leave) => self.population.stop(now, leave),
             ChurnAction::Sessions(ref model) => self.play_sessions(rule, model)?,
         }
@@ -326,9 +353,13 @@ impl<'a> Expander<'a> {
             }
             NodeAmount::Nodes(nodes) => Ok(nodes as u64),
             NodeAmount::Percent(percent) => {
-                let nodes = (percent / 100.0 * self.population.live() as f64).round() as u64;
+                let live = self.population.live();
+                let nodes = (percent / 100.0 * live as f64).round() as u64;
                 if nodes == 0 && percent > 0.0 {
-                    self.warn(span, "this percentage of the live nodes is 0 nodes");
+                    let problem = format!(
+                        "{percent}% of the {live} live nodes rounds to none; give a number of nodes instead"
+                    );
+                    self.empty_rule.get_or_insert(span.error(problem));
                 }
                 Ok(nodes)
             }
@@ -415,6 +446,7 @@ impl<'a> Expander<'a> {
         let count = (amount + turnover.rest + 1e-6).floor();
         turnover.rest += amount - count;
         let count = count as u64;
+        turnover.has_replaced |= count > 0;
         turnover.joins_left += count;
         turnover.leaves_left += count;
         let leave = turnover.leave;

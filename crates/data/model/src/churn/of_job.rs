@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use super::expand::{DEFAULT_SEED, expand_population, trace_of};
+use super::expand::{DEFAULT_SEED, ExpandedPopulation, expand_population, trace_of};
 use super::rule_order::priority;
-use super::{ExpandOptions, ExpandedScript, NodeSession, expand};
+use super::{ExpandOptions, ExpandedScript, expand};
 use crate::groups::{Group, Groups};
 use crate::script::{ChurnAction, ChurnRule, NodeAmount, Script, SourceError};
 use crate::seed::{Purpose, Seed};
@@ -35,7 +35,7 @@ pub fn expand_for_job(
 
     let seed = options.seed.or(script.seed).unwrap_or(DEFAULT_SEED);
     let mut seeds = Seed::new(seed).stream(Purpose::Churn);
-    let (mut lines, mut warnings) = (vec![Vec::new(); nodes as usize], Vec::new());
+    let (mut lines, mut warnings, mut empty_rule) = (vec![Vec::new(); nodes as usize], Vec::new(), None);
     let named = named_nodes(&script.churn, &groups, nodes)?;
     let group_of = |position: u32| {
         named[position as usize - 1]
@@ -51,13 +51,14 @@ pub fn expand_for_job(
         }
         let own = script.churn.iter().filter(|rule| rule.group.is_none() || rule.group.as_deref() == name);
         let rules: Vec<ChurnRule> = own.map(|rule| ChurnRule { group: None, ..rule.clone() }).collect();
-        let (part, of_part) = expand_members(&rules, members.len(), options, seed)?;
-        warnings.extend(of_part);
-        for (position, sessions) in members.iter().zip(part) {
+        let part = expand_members(&rules, members.len(), options, seed)?;
+        warnings.extend(part.warnings);
+        empty_rule = empty_rule.or(part.empty_rule);
+        for (position, sessions) in members.iter().zip(part.lines) {
             lines[*position as usize - 1] = sessions;
         }
     }
-    Ok(ExpandedScript { trace: trace_of(lines, script)?, seed, warnings })
+    Ok(ExpandedScript { trace: trace_of(lines, script)?, seed, warnings, empty_rule })
 }
 
 /// The name by which the rules select each node. The rules of each name are expanded separately, so no node can have two.
@@ -115,15 +116,15 @@ fn expand_members(
     count: usize,
     options: &ExpandOptions,
     seed: u64,
-) -> Result<(Vec<Vec<NodeSession>>, Vec<SourceError>), SourceError> {
+) -> Result<ExpandedPopulation, SourceError> {
     let all = NodeAmount::Nodes(count as f64);
     // Members that have not been up yet join first.
     let settings = [ChurnAction::MaxPopulation(all), ChurnAction::ReplacementRatio(100.0)];
     let start = settings.into_iter().chain((!starts_nodes(rules)).then_some(ChurnAction::Join(all)));
     let churn = start.map(ChurnRule::at_start).chain(rules.iter().cloned()).collect();
-    let (lines, warnings) = expand_population(&Script { churn, ..Script::default() }, options, seed, true)?;
-    match lines.len() {
-        started if started == count => Ok((lines, warnings)),
+    let expanded = expand_population(&Script { churn, ..Script::default() }, options, seed, true)?;
+    match expanded.lines.len() {
+        started if started == count => Ok(expanded),
         started => Err(rules[0].span.error(format!("only {started} of the {count} members are ever up"))),
     }
 }

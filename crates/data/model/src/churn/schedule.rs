@@ -83,6 +83,11 @@ impl ChurnSchedule {
         self.ends_empty && event.action == NodeAction::Stop && event.at == self.end()
     }
 
+    /// Whether no node is left after the last event.
+    pub fn ends_empty(&self) -> bool {
+        self.ends_empty
+    }
+
     /// Time of the last event.
     pub fn end(&self) -> Duration {
         self.events.last().map_or(Duration::ZERO, |event| event.at)

@@ -35,6 +35,10 @@ impl Group {
         !self.access.is_open()
     }
 
+    pub fn limits_rates(&self) -> bool {
+        self.access.up_bps.is_some() || self.access.down_bps.is_some()
+    }
+
     /// Its sites as the user has written them, with their weights.
     pub fn sites(&self) -> &[String] {
         &self.sites

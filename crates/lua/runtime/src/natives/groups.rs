@@ -1,7 +1,6 @@
 //! `splay.groups_core`: the members of groups, by the rule that the engines apply. A program can have a `job` of its own, so
 //! the functions get the text of `SPLAY_GROUPS` and the number of nodes. Sites only come from the engine.
 
-use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::groups::Groups;
 use splay_model::topology::Sites;
 
@@ -111,19 +110,10 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `is_site(name, text) -> boolean`, for a name that is no group
+    /// `is_site(name) -> boolean`, for a name that is no group
     fn is_site(cx, stack) {
         let name = text(stack, 1);
         let is_site = sites(cx).is_some_and(|sites| sites.members(&name).is_some());
-        // Without groups, any other name selects no node, so a program may count on that for this one too.
-        if is_site && text(stack, 2).is_empty() {
-            cx.depart("site as group", || {
-                let text = format!("without groups, that means the site; if it should, write `@{name}`");
-                Departure::note(Cause::Request, text)
-                    .although(format!("the program asks for the group `{name}`"))
-                    .of_kind(DepartureKind::Targets)
-            });
-        }
         stack.push_bool(is_site);
         Ok(Return::Values(1))
     }

@@ -22,16 +22,17 @@ use crate::testbed::fetch_job;
 use crate::testbed::follow::{self, JobUpdate};
 use crate::testbed::outcome::exit_status;
 
-/// Audits a job that is over, unless it failed or was killed, which would explain its unused rules.
+/// Audits a job that is over, unless it failed or was killed, which would explain its unused rules. Returns whether
+/// it has found a flaw.
 pub fn audit_job(
     client: Client,
     submitted: &Submitted,
     submission: &Submission,
     scenario: &Scenario,
-) -> Result<(), Failure> {
+) -> Result<bool, Failure> {
     let job = retry(|| fetch_job(&client, &submitted.id))?.summary;
     let has_run_fully = job.is_at_time_limit() || exit_status(&job) == Some(0);
-    let (Some(start), true) = (job.started_at, has_run_fully) else { return Ok(()) };
+    let (Some(start), true) = (job.started_at, has_run_fully) else { return Ok(false) };
     let number = submitted.seed.parse().map_err(|_| Failure::Controller {
         url: client.url().to_owned(),
         message: format!("the job's seed isn't a number: {}", submitted.seed),
@@ -49,7 +50,7 @@ pub fn audit_job(
         Ok(stored) => stored,
         Err(why) => {
             warn(&format!("can't tell whether the job ran as asked: {why}"));
-            return Ok(());
+            return Ok(false);
         }
     };
     let mut departures = Vec::new();
@@ -69,7 +70,7 @@ pub fn audit_job(
         _ => false,
     }));
     departures.iter().for_each(tell);
-    Ok(())
+    Ok(departures.iter().any(|departure| departure.severity == Severity::Flaw))
 }
 
 /// Reads one of a job's streams to its end, without the program's output.

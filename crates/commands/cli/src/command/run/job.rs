@@ -28,7 +28,7 @@ pub fn prepare(
     command: &RunCommand,
     task: &mut RunTask,
 ) -> Result<(Scenario, TestbedSpec, Submit), Failure> {
-    let (scenario, _) = task.resolve(true)?;
+    let (scenario, _) = task.resolve_request(true)?;
     refuse_local_options(task)?;
     scenario.warn();
     task.spec.load_program()?;
@@ -88,7 +88,7 @@ fn submission(spec: &TestbedSpec, scenario: &Scenario) -> Result<Submission, Fai
     let mut job = Submission {
         name: spec.name.clone(),
         instances: spec.instances,
-        list_type: spec.common.list_type,
+        list_type: spec.common.list_type(),
         list_size: spec.common.list_size.unwrap_or(0),
         limits: Limits {
             max_memory_bytes: spec.common.max_memory_bytes.unwrap_or(defaults.limits.max_memory_bytes),

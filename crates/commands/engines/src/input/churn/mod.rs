@@ -71,6 +71,8 @@ pub struct ExpandedChurn {
     pub trace: ChurnTrace,
     pub origin: Origin,
     pub warnings: Vec<SourceError>,
+    /// The first rule whose amount rounds to no nodes.
+    pub empty_rule: Option<SourceError>,
     /// Empty for a trace.
     pub rules: Vec<ChurnRule>,
 }
@@ -102,7 +104,8 @@ pub fn load(path: &Path, settings: &SettingsArgs) -> Result<ExpandedChurn, Failu
     let (path, text) = read_script(path)?;
     let expanded =
         interpret(&text, settings.instances, &settings.groups, &SiteSource::default(), &settings.into());
-    expanded.map_err(|error| Failure::Source { path: path.to_owned(), error })
+    let checked = expanded.and_then(|churn| churn.empty_rule.clone().map_or(Ok(churn), Err));
+    checked.map_err(|error| Failure::Source { path: path.to_owned(), error })
 }
 
 /// The name for messages and the text of a script, which the user has given as a file or as text.
@@ -168,7 +171,13 @@ pub fn interpret(
 ) -> Result<ExpandedChurn, SourceError> {
     if splay_import::churn::trace::is_trace(text) {
         let trace = splay_import::churn::trace::parse(text)?;
-        return Ok(ExpandedChurn { trace, origin: Origin::Trace, warnings: Vec::new(), rules: Vec::new() });
+        return Ok(ExpandedChurn {
+            trace,
+            origin: Origin::Trace,
+            warnings: Vec::new(),
+            empty_rule: None,
+            rules: Vec::new(),
+        });
     }
     let script = parse_script(text)?;
     if script.churn.is_empty() {
@@ -181,7 +190,13 @@ pub fn interpret(
     let place = |nodes, groups: &Groups| sites.sites(nodes, groups).map_err(|failure| failure.to_string());
     let expansion = expand_for_job(&script, initial, groups, place, settings)?;
     let origin = Origin::Script { rules, seed: expansion.seed, ordered };
-    Ok(ExpandedChurn { trace: expansion.trace, origin, warnings: expansion.warnings, rules: script.churn })
+    Ok(ExpandedChurn {
+        trace: expansion.trace,
+        origin,
+        warnings: expansion.warnings,
+        empty_rule: expansion.empty_rule,
+        rules: script.churn,
+    })
 }
 
 /// The text of a file, or of standard input for `-`.
