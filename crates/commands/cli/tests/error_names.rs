@@ -136,7 +136,7 @@ fn the_terminal_shows_the_path_and_the_line() {
     says(&outcome, &format!("--> {FOLDER}/lib/part.lua:1\n"));
     says(&outcome, "1 | return function() error 'raised' end");
     says(&outcome, &format!("\t{app}:2: in function <{app}:2>"));
-    let hunt = splay_in(&workspace, "", &["hunt", &app, "-n", "1", "--failures", "--count", "1"]).ended(1);
+    let hunt = splay_in(&workspace, "", &["hunt", &app, "-n", "1", "--count", "1"]).ended(1);
     let expected = format!("{FOLDER}/lib/part.lua:1: raised");
     assert!(hunt.out.contains(&expected) || hunt.err.contains(&expected), "{hunt:#?}");
 }

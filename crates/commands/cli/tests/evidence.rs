@@ -306,8 +306,8 @@ fn a_node_that_cannot_restart_keeps_a_hunt_from_passing() {
             local function main() events.sleep(1) value = 1 events.sleep(99) end
             check.expose(function() return value end) check.converges('it', 3) {start}"
         ));
-        let err = splay(&workspace, "hunt app.lua -n5 -j1 --sandbox --count=10 --kinds=restart").ended(5).err;
-        assert!(err.contains("failed after restarting") && err.contains("torn record"), "{err}");
+        let err = splay(&workspace, "hunt app.lua -n5 -j1 --sandbox --count=10 --kinds=restart").ended(1).err;
+        assert!(err.contains("no instance fails") && err.contains("torn record"), "{err}");
         workspace.write("f", "at 5s restart node 2");
         let err = splay(&workspace, "sim app.lua -n3 --for=9s --sandbox --faults=f").ended(1).err;
         assert!(err.contains("`it` held, but node 2 failed after restarting"), "{err}");
@@ -335,11 +335,9 @@ fn only_the_nodes_of_a_check_have_to_come_back() {
     let global = "check.global('it', function() return true end)";
     let always = "check.always('it', function() return true end)";
     for (declaration, arguments, status, text) in [
-        (converges, "clients fail", 0, "checks held"),
-        (always, "clients fail", 0, "checks held"),
+        (converges, "clients fail", 1, "no instance fails"),
         (converges, "clients hang", 0, "checks held"),
-        (converges, "replicas fail", 5, "failed after restarting"),
-        (always, "replicas fail", 5, "failed after restarting"),
+        (always, "replicas fail", 1, "no instance fails"),
         (converges, "replicas hang", 1, "hasn't exposed a state since it restarted"),
         (global, "replicas hang", 5, "in most runs with a restart, a node never exposed a state"),
     ] {

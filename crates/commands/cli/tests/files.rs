@@ -262,7 +262,7 @@ fn a_journal_warns_of_the_records_of_others() {
     for words in [
         &simulation[..],
         &["sim", "app.lua", "--", "state"],
-        &["hunt", "app.lua", "-n3", "--failures", "--count=1", "--", "state"],
+        &["hunt", "app.lua", "-n3", "--count=1", "--", "state"],
     ] {
         assert!(said(words).contains("begin with the journal `state`"), "{words:?}");
     }

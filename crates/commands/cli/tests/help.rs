@@ -193,9 +193,9 @@ fn options_are_grouped_by_what_they_do() {
         ("sim", "Faults", scripts),
         ("hunt", "Network", simulated_network),
         ("hunt", "Faults", &format!("{scripts} --kinds --permanent --spare --at-most --twins")),
-        ("hunt", "Search", "--count --budget --corpus --failures --jobs"),
+        ("hunt", "Search", "--count --budget --corpus --jobs"),
         ("explore", "Network", simulated_network),
-        ("explore", "Search", "--depth --budget --failures --jobs"),
+        ("explore", "Search", "--depth --budget --jobs"),
         (
             "submit",
             "Network",

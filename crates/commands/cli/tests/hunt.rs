@@ -113,16 +113,14 @@ fn a_hunt_reports_errors_and_counts_only_faults_with_an_effect() {
     let hunt = |words: &[&str]| {
         Outcome::of(workspace.splay(&[&["hunt", "app.lua", "-n3"], words].concat())).ended(0).err
     };
-    // The first run has no faults.
-    let restarts = hunt(&["--kinds=restart", "--count=4"]);
-    assert!(
-        restarts.contains("failed in 3 of the runs (--failures); first error: app.lua:3: started late"),
-        "{restarts}"
-    );
+    let restarts =
+        Outcome::of(workspace.splay(&["hunt", "app.lua", "-n3", "--kinds=restart", "--count=4"])).ended(1);
+    assert!(restarts.err.contains("violated: no instance fails: app.lua:3: started late"), "{restarts:#?}");
     let disks = hunt(&["--kinds=disk", "--count=4"]);
     assert!(disks.contains("; no faults") && !disks.contains("fails in"), "{disks}");
     assert!(hunt(&["--kinds=disk", "--count=4", "--sandbox"]).contains("; runs with "));
     // Each run has them with the probability 1/2; the range is three standard deviations.
+    workspace.write("app.lua", &workspace.read("app.lua").replace("misc.time() == job.started", "true"));
     let permanent = hunt(&["--permanent", "--count=40"]);
     assert!(
         (10..30).any(|runs| permanent.contains(&format!("permanent faults in {runs} of"))),
@@ -309,13 +307,52 @@ fn a_condition_gets_time_without_faults() {
 }
 
 #[test]
+fn a_node_may_stop_when_its_disk_fails() {
+    let workspace = Workspace::with(
+        r#"require "splay.base"
+        require "splay.check".always("true", function() return true end)
+        events.run(function()
+          events.sleep(2)
+          local file = assert(io.open("data", "w"))
+          assert(file:write("x"))
+          assert(file:close())
+          assert(job.position ~= tonumber(arg[1]), "unrelated")
+        end)"#,
+    );
+    let hunt = |node| {
+        let words = [
+            "hunt",
+            "app.lua",
+            "-n2",
+            "--count=1",
+            "--sandbox",
+            "--faults=at 1s full disk of {1}",
+            "--",
+            node,
+        ];
+        Outcome::of(workspace.splay(&words))
+    };
+    assert!(hunt("0").ended(0).err.contains("a node failed after its disk did in 1 of the runs"));
+    assert!(hunt("2").ended(1).err.contains("unrelated"));
+}
+
+#[test]
+fn a_shortened_failure_can_be_repeated_although_its_churn_comes_later() {
+    let workspace =
+        Workspace::with("require 'splay.base' events.run(function() events.sleep(1) error('oh') end)");
+    let words = ["hunt", "app.lua", "-n3", "--count=1", "--churn=at 30s leave 1", "--json"];
+    let report: Value = serde_json::from_str(&Outcome::of(workspace.splay(&words)).ended(1).out).unwrap();
+    let again =
+        report["violation"]["command_line"].as_array().unwrap().iter().map(|word| word.as_str().unwrap());
+    Outcome::of(workspace.splay(&Vec::from_iter(again.skip(1)))).ended(1);
+}
+
+#[test]
 fn invalid_hunts_are_rejected() {
     let workspace =
         Workspace::with("require 'splay.base' events.run(function() events.sleep(1) error('oh') end)");
     let outcome = Outcome::of(workspace.splay(&["hunt", "app.lua", "--count", "2"])).ended(1);
-    assert!(outcome.err.contains("fails even without faults: app.lua:1: oh"), "{outcome:?}");
-    let outcome = Outcome::of(workspace.splay(&["hunt", "app.lua", "--failures"])).ended(1);
-    assert!(outcome.err.contains("no instance fails"), "{outcome:?}");
+    assert!(outcome.err.contains("no instance fails: app.lua:1: oh"), "{outcome:?}");
     workspace.write("bad.faults", "at 1s crash {9}\n");
     Outcome::of(workspace.splay(&["hunt", "app.lua", "--faults", "bad.faults"])).ended(4);
     for words in [["--kinds", "rain"], ["--spare", "loss:1"], ["--at-most", "disk"]] {
@@ -339,9 +376,9 @@ fn a_crash_during_a_slow_write_warns() {
 
 #[test]
 fn faults_of_disks_warn_without_the_sandbox() {
-    let workspace = Workspace::with("");
+    let workspace = Workspace::with("require('splay.check').reachable('start')()");
     workspace.write("full", "at 0s full disk of {1}");
-    for command in ["sim app.lua --faults=full", "hunt app.lua --failures --count=2 --kinds=wipe"] {
+    for command in ["sim app.lua --faults=full", "hunt app.lua --count=2 --kinds=wipe"] {
         for sandbox in [None, Some("--sandbox")] {
             let words: Vec<&str> = command.split(' ').chain(sandbox).collect();
             let said = Outcome::of(workspace.splay(&words)).ended(0).err;

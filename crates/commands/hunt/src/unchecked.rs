@@ -10,8 +10,8 @@ pub const STATUS_UNCHECKED: u8 = 5;
 /// Why the absence of violations says nothing; `None`: the search has passed. `checks` are those of all runs together.
 pub fn reason(checks: &Checks) -> Option<String> {
     if checks.is_empty() {
-        let help = "see `splay doc splay.check` and `splay doc proof.judge`, or pass --failures to count errors as violations";
-        return Some(format!("nothing was checked: {help}"));
+        let help = "see `splay doc splay.check` and `splay doc proof.judge`";
+        return Some(format!("nothing was checked, except that no instance or thread failed: {help}"));
     }
     if !checks.has(CheckState::Held) {
         return Some("nothing was checked: no run exercised any of the program's checks".to_owned());

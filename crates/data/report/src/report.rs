@@ -46,7 +46,7 @@ pub enum CallStep {
 /// Name of the violation that a wrong or missing verdict is.
 pub const VERDICT: &str = "the verdict";
 
-/// Name of the violation that a failed instance or thread is, with `--failures`.
+/// Name of the violation that a failed instance or thread is in a hunt.
 pub const NO_FAILURE: &str = "no instance fails";
 
 /// Where the exposed states are wrong, for a convergence check that can tell.

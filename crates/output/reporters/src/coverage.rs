@@ -323,13 +323,7 @@ impl Coverage {
     }
 
     pub fn attendance(&self) -> Attendance {
-        let mut failed_restarts = BTreeSet::new();
-        for role in [Role::Replica, Role::Asserter, Role::Any] {
-            let restarted = self.dropouts(role).filter(|(_, node)| node.starts > 1);
-            failed_restarts.extend(restarted.map(|(number, _)| (role, number)));
-        }
-        let (members, has_recovered) = (self.members.clone(), self.has_recovered);
-        Attendance { members, failed_restarts, stuck: self.stuck_replica(), has_recovered }
+        Attendance { stuck: self.stuck_replica(), has_recovered: self.has_recovered }
     }
 
     /// A node that exposed a state in an earlier life, and runs until the end without doing so again.

@@ -5,8 +5,7 @@ use crate::support::{Outcome, Workspace};
 fn hunt_every_pattern(runs: &str) {
     for pattern in ["lock", "lease", "election", "barrier", "counter", "registry"] {
         let program = format!("{}/tests/etcd/hunts/{pattern}.lua", env!("CARGO_MANIFEST_DIR"));
-        let words =
-            ["hunt", &program, "-n", "4", "--for", "2m", "--failures", "--seed", "1", "--count", runs];
+        let words = ["hunt", &program, "-n", "4", "--for", "2m", "--seed", "1", "--count", runs];
         let workspace = Workspace::new();
         let mut command = workspace.splay(&words);
         command.timeout(std::time::Duration::from_secs(900));

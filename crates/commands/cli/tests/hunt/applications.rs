@@ -130,7 +130,7 @@ subjects! {
     ]),
     raft: Subject { limits: IN_MEMORY, ..application("apps/raft.lua", &[]) },
     raft_with_files + planted_bugs: Subject {
-        words: &["-n", "5", "--failures", "--sandbox"],
+        words: &["-n", "5", "--sandbox"],
         arguments: &["files=raft"],
         ..application("apps/raft.lua", RAFT_BUGS)
     },
@@ -149,7 +149,7 @@ subjects! {
     },
     // The first node may crash only with the map, and an extent needs one member that lives.
     rbd_with_one_crash: Subject {
-        words: &["-n", "5", "--failures", "--kinds", "crash", "--spare", "1", "--at-most", "crash:1"],
+        words: &["-n", "5", "--kinds", "crash", "--spare", "1", "--at-most", "crash:1"],
         long_runs: 25,
         ..application("apps/rbd.lua", &[])
     },
@@ -171,7 +171,7 @@ subjects! {
     },
     splitstream_under_loss + planted_bugs: Subject {
         arguments: &["size=64"],
-        words: &["-n", "5", "--failures", "--kinds", "partition,drop,loss"],
+        words: &["-n", "5", "--kinds", "partition,drop,loss"],
         ..application("apps/splitstream.lua", &[
             // A block goes down a tree, or to its root. The line of the latter ends within the block's bytes, before its kind.
             patched("lost blocks are not repaired", "      repair(open)\n", "", &["scribe.spread(|{data = {data = "]),

@@ -6,7 +6,7 @@ use super::subject::{Bug, Subject, patched, program};
 const MAX_RUNS: &str = "200";
 
 const fn twinned(file: &'static str, bugs: &'static [Bug]) -> Subject {
-    let words = &["-n", "4", "--failures", "--twins", "1"];
+    let words = &["-n", "4", "--twins", "1"];
     Subject { long_runs: 75, words, limits: &["crash", "restart"], bugs, ..program(file) }
 }
 

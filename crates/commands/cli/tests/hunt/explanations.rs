@@ -449,7 +449,7 @@ fn an_error_keeps_its_line_and_follows_from_its_own_message() {
           end
         end)"#,
     );
-    let err = Outcome::of(workspace.splay(&["hunt", "app.lua", "-n2", "--failures"])).ended(1).err;
+    let err = Outcome::of(workspace.splay(&["hunt", "app.lua", "-n2"])).ended(1).err;
     assert!(err.contains("no instance fails: app.lua:4: closed"), "{err}");
     assert!(
         err.contains("close(): is_open = false") && err.contains("1 > 2  use()") && !err.contains("harmless"),

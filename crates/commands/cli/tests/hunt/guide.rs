@@ -14,7 +14,7 @@ subjects! {
     lookups: Subject { arguments: &["interval=2"], long_runs: 25, ..program("docs/code/churn/lookups.lua") },
     leader: program("docs/code/etcd/leader.lua"),
     store_under_ycsb: Subject {
-        words: &["-n", "7", "--failures", "--for", "20s", "--kinds", "partition,loss,pause,delay,reorder,duplicate"],
+        words: &["-n", "7", "--for", "20s", "--kinds", "partition,loss,pause,delay,reorder,duplicate"],
         arguments: &["leader=1"],
         long_runs: 30,
         ..program("docs/code/evaluation/store.lua")
@@ -28,9 +28,9 @@ subjects! {
     fence: program("docs/code/hunting/fence.lua"),
     spread: program("docs/code/hunting/spread.lua"),
     average_over_a_layer: program("docs/code/layers/average.lua"),
-    bank: Subject { words: &["-n", "5", "--failures", "--kinds", "partition,loss,pause"], ..program("docs/code/layers/bank.lua") },
+    bank: Subject { words: &["-n", "5", "--kinds", "partition,loss,pause"], ..program("docs/code/layers/bank.lua") },
     shards: Subject {
-        words: &["--groups", "east=3,west=3", "--failures", "--for", "40s", "--kinds", "partition,loss,pause,delay"],
+        words: &["--groups", "east=3,west=3", "--for", "40s", "--kinds", "partition,loss,pause,delay"],
         long_runs: 50,
         ..program("docs/code/layers/shards.lua")
     },
@@ -39,12 +39,12 @@ subjects! {
     faulty: program("docs/code/nbd/faulty.lua"),
     votes: program("docs/code/objstore/votes.lua"),
     old: program("docs/code/old-splay/old.lua"),
-    blocks: Subject { words: &["--groups", "fast=2,home=3", "--failures", "--for", "20s"], arguments: &["size=1000"], long_runs: 50, ..program("docs/code/propagation/blocks.lua") },
+    blocks: Subject { words: &["--groups", "fast=2,home=3", "--for", "20s"], arguments: &["size=1000"], long_runs: 50, ..program("docs/code/propagation/blocks.lua") },
     fingers: program("docs/code/ring/fingers.lua"),
     join: program("docs/code/ring/join.lua"),
     ring: Subject { is_judged: true, ..program("docs/code/ring/ring.lua") },
     stabilize: program("docs/code/ring/stabilize.lua"),
-    failover: Subject { words: &["-n", "4", "--failures", "--sandbox", "--for", "5s"], long_runs: 20, ..program("docs/code/testbed/failover.lua") },
+    failover: Subject { words: &["-n", "4", "--sandbox", "--for", "5s"], long_runs: 20, ..program("docs/code/testbed/failover.lua") },
     counter: program("docs/code/tests/counter.lua"),
     periodic: program("docs/code/threads/periodic.lua"),
     race: program("docs/code/threads/race.lua"),

@@ -18,7 +18,7 @@ const LOG: &str = "the log makes progress";
 
 /// Among four replicas, a majority is also the quorum of a Byzantine protocol.
 const fn byzantine(file: &'static str) -> Subject {
-    Subject { words: &["-n", "4", "--failures"], ..program(file) }
+    Subject { words: &["-n", "4"], ..program(file) }
 }
 
 fn recovers(subject: &Subject, check: &str) {

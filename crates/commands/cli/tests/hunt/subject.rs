@@ -112,7 +112,7 @@ impl Bug {
 
 /// A program of five instances, none of which may fail.
 pub const fn program(file: &'static str) -> Subject {
-    let words = &["-n", "5", "--failures"];
+    let words = &["-n", "5"];
     Subject {
         file,
         words,

@@ -52,7 +52,7 @@ fn the_time_limit_allows_for_the_configured_loss() {
 #[test]
 fn each_run_has_a_verdict_whatever_happens_to_the_judge() {
     let workspace = judging("", "return proof.alive(rpc)");
-    assert_eq!(hunt(&workspace, &["--count", "100", "--failures"], 0).1["verdicts"], 100);
+    assert_eq!(hunt(&workspace, &["--count", "100"], 0).1["verdicts"], 100);
     assert_eq!(hunt(&workspace, &["--count", "1"], 0).1["verdicts"], 1);
 }
 

@@ -16,9 +16,9 @@ const EXAMPLES: &str = "\
 Examples:
   splay new paxos -t consensus
       create a small program
-  splay explore paxos.lua -n 3 --depth 4 --failures
-      try every ordering of the first four decisions, and count errors as violations
-  splay explore paxos.lua -n 3 --budget 1h --failures
+  splay explore paxos.lua -n 3 --depth 4
+      try every ordering of the first four decisions
+  splay explore paxos.lua -n 3 --budget 1h
       search as deep as possible in an hour
 
 Whenever messages are in flight, the simulator makes a decision: deliver one of them, or fire the
@@ -35,7 +35,7 @@ Results in runs/<app>/<time>-<id>/:
 
 Exit status:
   0    no violation in the runs that were covered
-  1    a violation was found
+  1    a violation was found, or an instance or a thread failed
   2    usage error
   3    the application's file is missing or unreadable
   4    the application's file is not valid Lua
@@ -59,9 +59,6 @@ pub struct ExploreArgs {
     #[arg(long, value_name = "TIME", value_parser = positive_duration, default_value = "1m")]
     #[arg(help_heading = "Search")]
     pub budget: Duration,
-    /// Count a failed instance or an uncaught error as a violation.
-    #[arg(long, help_heading = "Search")]
-    pub failures: bool,
     /// Run N simulations in parallel [default: one per core].
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     #[arg(help_heading = "Search")]
@@ -81,7 +78,7 @@ impl ExploreArgs {
 
     /// What counts as a violation.
     pub fn judgement(&self) -> Judgement {
-        Judgement { failures: self.failures, check_time: self.world.common.check_time, verdict_after: None }
+        Judgement { check_time: self.world.common.check_time, verdict_after: None }
     }
 
     /// Refuses options that an exploration would ignore.
@@ -91,7 +88,7 @@ impl ExploreArgs {
             () if spec.common.churn.is_some() => "--churn doesn't",
             () if spec.common.faults.is_some() => "--faults doesn't",
             () if spec.shapes_network() => "network options don't",
-            () => return Ok(()),
+            () => return spec.check(),
         };
         let text = format!("{ignored} apply: an exploration decides when messages arrive (try `splay hunt`)");
         Err(Failure::Usage(text))

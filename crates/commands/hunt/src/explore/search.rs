@@ -113,7 +113,6 @@ impl Exploration {
             asleep: Vec::new(),
             copies: Vec::new(),
             is_extra: false,
-            ends_at_once: !self.judgement.failures,
             is_given_up: false,
             status: 0,
         };
@@ -154,8 +153,6 @@ struct Explorer {
     copies: Vec<Pid>,
     /// This process is such a copy.
     is_extra: bool,
-    /// A run that is given up has nothing to report: its process need not tidy up.
-    ends_at_once: bool,
     /// The run ends early, because another one covers the rest.
     is_given_up: bool,
     /// The exit status of the first failure here or in a copy; 0 if there was none.
@@ -214,9 +211,6 @@ impl Explorer {
     }
 
     fn give_up(&mut self) -> Option<usize> {
-        if self.ends_at_once {
-            leave(self.end());
-        }
         self.is_given_up = true;
         None
     }

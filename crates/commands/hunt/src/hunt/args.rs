@@ -37,14 +37,15 @@ Examples:
   echo 'at 5s crash node 2 for 3s' > crash.faults
   splay hunt chord -n 5 --count 5 --faults crash.faults
       inject faults from a script, and vary the order of packets
-  splay hunt raft -n 5 --budget 10m --corpus found --failures
-      hunt for ten minutes, starting from the runs of earlier hunts; count errors as violations
+  splay hunt raft -n 5 --budget 10m --corpus found
+      hunt for ten minutes, starting from the runs of earlier hunts
 
 Each run is a simulation, as in `splay sim`. The application needs checks (splay doc splay.check) or
-a verdict (splay doc proof.judge), which applies after the last fault. Faults start at random times,
-or at injection points found in earlier runs, such as between a message and a write. Later runs
-inject faults densely, such as a new partition every second. Unless you pass --latency, --jitter or
---topology, most runs use random latencies, so messages can overtake each other.
+a verdict (splay doc proof.judge), which applies after the last fault. A failed instance or an uncaught
+error is a violation too. Faults start at random times, or at injection points found in earlier
+runs, such as between a message and a write. Later runs inject faults densely, such as a new
+partition every second. Unless you pass --latency, --jitter or --topology, most runs use random
+latencies, so messages can overtake each other.
 
 The search stops at the first violation and then shrinks that run, removing instances, faults, lost
 messages and time for as long as the same check still fails. The result doesn't depend on how many
@@ -72,7 +73,7 @@ skips any listed in check.assume_no.
 
 Exit status:
   0    no violation was found
-  1    a violation was found, or the program fails even without faults
+  1    a violation was found
   2    usage error
   3    the application's file, a script or a topology is missing or unreadable
   4    one of those files is invalid
@@ -156,9 +157,6 @@ pub struct HuntArgs {
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, help_heading = "Search")]
     #[arg(hide_short_help = true)]
     pub corpus: Option<PathBuf>,
-    /// Count a failed instance or an uncaught error as a violation.
-    #[arg(long, help_heading = "Search")]
-    pub failures: bool,
     /// Run N simulations in parallel on each machine [default: one per core].
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     #[arg(help_heading = "Search")]

@@ -1,10 +1,9 @@
 //! Remembers what the combined checks of a hunt hide: its weakest runs, and nodes that dropped out of a check. Pure.
 //!
 //! Combined checks show the best run, because one run is enough to exercise a check. But a check also holds trivially in a run whose
-//! replicas never came back. Whether a lost node matters depends on its role, which may only show in other runs: a replica that
-//! crashes while it starts has never exposed a state either.
+//! replicas never came back.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::Serialize;
 use splay_report::checks::{Check, CheckKind, CheckState, Checks, Role};
@@ -19,15 +18,9 @@ pub struct CheckInRun {
     check: Check,
 }
 
-/// The number of nodes in a run, a role and a node. A program may choose its roles by the number of nodes.
-type Seat = (u32, Role, u32);
-
 #[derive(Debug, Default)]
 pub struct HuntEvidence {
     weakest: BTreeMap<(String, CheckKind), CheckInRun>,
-    members: BTreeSet<Seat>,
-    /// The first run in which each node failed after restarting.
-    lost: BTreeMap<Seat, u64>,
     /// The first run with a replica that never exposed a state again after restarting, and that replica.
     stuck: Option<(u64, u32)>,
     /// The number of such runs, and of the others in which a replica restarted.
@@ -46,8 +39,7 @@ fn strength(check: &Check) -> ((CheckState, u8), u64, Option<u64>) {
 }
 
 impl HuntEvidence {
-    /// Adds the next run, which had this many nodes.
-    pub fn add(&mut self, run: u64, nodes: u32, outcome: &RunOutcome) {
+    pub fn add(&mut self, run: u64, outcome: &RunOutcome) {
         for check in outcome.checks.in_state(CheckState::Held) {
             let key = (check.name.clone(), check.kind);
             if self.weakest.get(&key).is_none_or(|known| strength(check) < strength(&known.check)) {
@@ -55,13 +47,9 @@ impl HuntEvidence {
             }
         }
         let attendance = &outcome.attendance;
-        self.members.extend(attendance.members.iter().map(|&(role, node)| (nodes, role, node)));
         self.recovered_runs += u64::from(attendance.has_recovered && attendance.stuck.is_none());
         // Stopping is the right response to a disk that fails.
         if !outcome.has_failing_disk {
-            for &(role, node) in &attendance.failed_restarts {
-                self.lost.entry((nodes, role, node)).or_insert(run);
-            }
             self.stuck = self.stuck.or(attendance.stuck.map(|node| (run, node)));
             self.stuck_runs += u64::from(attendance.stuck.is_some());
         }
@@ -69,18 +57,9 @@ impl HuntEvidence {
 
     /// Why the checks of all runs together say too little about restarts.
     pub fn doubt(&self, checks: &Checks) -> Option<String> {
-        let check_of = |role| checks.iter().find(|check| check.kind.row().role == Some(role));
-        let losses = self.lost.iter().filter(|(seat, _)| seat.1 == Role::Any || self.members.contains(seat));
-        let losses = losses.filter_map(|(&(_, role, node), run)| Some((run, node, &check_of(role)?.name)));
-        if let Some((run, node, name)) = losses.min() {
-            return Some(format!(
-                "in run {run}, node {node} failed after restarting, so `{name}` no longer covered it; add --failures to shrink \
-                and explain the failure"
-            ));
-        }
         // A correct protocol may need a quorum to recover, so a few such runs only get a warning.
         let (run, node) = self.stuck.filter(|_| self.stuck_runs > self.recovered_runs)?;
-        let name = &check_of(Role::Replica)?.name;
+        let name = &checks.iter().find(|check| check.kind.row().role == Some(Role::Replica))?.name;
         Some(format!(
             "in most runs with a restart, a node never exposed a state again, so `{name}` no longer covered it; the first was node \
             {node} in run {run}"

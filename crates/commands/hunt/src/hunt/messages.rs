@@ -23,8 +23,6 @@ pub struct RunRequest {
     pub needs_verdict: bool,
     /// See `splay sim --excuse-deadlines`.
     pub excuse_deadlines: bool,
-    /// A failed instance or thread is a violation.
-    pub failures: bool,
     /// Fault script.
     pub faults: String,
     /// See [`super::TestCase::latency`].

@@ -120,8 +120,8 @@ pub fn execute(args: &HuntArgs) -> Result<ExitCode, Failure> {
 
 /// Searches for a violation, shrinks it and reports it.
 fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
-    args.world.engine.network.check_units()?;
     let own = script(args)?;
+    args.world.spec().check()?;
     let spec = args.spec()?;
     let groups = check_inputs(&spec)?;
     let results = Results::begin(&args.world.results.runs, &spec.name)?;

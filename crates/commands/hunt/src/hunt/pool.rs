@@ -92,7 +92,6 @@ impl RunnerPool {
             judge_after: self.judge_after_in(&case),
             needs_verdict: self.settings.needs_verdict && !self.has_core(&case),
             excuse_deadlines: self.settings.own_faults.is_none(),
-            failures: self.settings.failures,
             faults: case.script.to_string(),
             latency: case.latency.map(str::to_owned),
             detailed,

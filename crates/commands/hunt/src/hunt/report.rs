@@ -12,10 +12,12 @@ use splay_common::interrupt::Interrupt;
 use splay_common::shell::shell_line;
 use splay_common::temporary::TemporaryFolder;
 use splay_engines::replay::repeat_run;
+use splay_engines::sim::options;
 use splay_engines::sim::saved_failure::{self, ORIGINAL_SCRIPT, RECORDING, SCRIPT};
 use splay_engines::sim::spec::SimSpec;
 use splay_model::quantity::counted;
 use splay_model::seed::Seed;
+use splay_report::NO_FAILURE;
 use splay_report::event::rounded_seconds;
 use splay_reporters::results::Results;
 use splay_simulator::recording::Recorder;
@@ -169,6 +171,9 @@ impl<'a> HuntReport<'a> {
         self.results.write(file, faults.as_bytes())?;
         if !faults.is_empty() {
             spec.common.faults = Some(self.results.folder().join(file));
+        } else if let Some(first) = options::scenario(&spec)?.first_churn_rule() {
+            // Without a saved script, `splay sim` takes this for a new run, and refuses churn that can't take effect.
+            spec.common.time_limit = spec.common.time_limit.max(Some(first + Duration::from_millis(1)));
         }
         spec.varied(case.seed, case.instances)
     }
@@ -202,11 +207,7 @@ impl<'a> HuntReport<'a> {
         let again =
             self.spec_of(&small, SCRIPT, &RunRules { judge_after, needs_excuse, violated_at: found.at })?;
         let program = Arc::new(again.load_program()?);
-        let judgement = Judgement {
-            failures: pool.settings.failures,
-            check_time: again.common.check_time,
-            verdict_after: judge_after,
-        };
+        let judgement = Judgement { check_time: again.common.check_time, verdict_after: judge_after };
         let explained = if interrupt.is_requested() { None } else { explain(&again, &program, judgement)? };
         if let Some(explained) = &explained {
             self.results.write(PICTURE, explained.picture.as_bytes())?;
@@ -217,7 +218,7 @@ impl<'a> HuntReport<'a> {
         write_page(&self.results.folder().join(PAGE), &again.name, &page.data)?;
         self.violation = Some(ViolationReport {
             confirmed: !interrupt.is_requested()
-                && repeats_violation(&again, self.results, &found, pool.settings.failures, interrupt)?,
+                && repeats_violation(&again, self.results, &found, interrupt)?,
             unconfirmed: interrupt.is_requested(),
             name: found.name,
             message: found.message,
@@ -314,7 +315,7 @@ impl<'a> HuntReport<'a> {
             }
             if let Some(error) = &self.stats.first_error {
                 print_status(&format!(
-                    "not counted: an instance or thread failed in {} of the runs (--failures); first error: {error}",
+                    "not counted: a node failed after its disk did in {} of the runs; first error: {error}",
                     self.stats.failed
                 ));
             }
@@ -376,12 +377,11 @@ fn repeats_violation(
     spec: &SimSpec,
     results: &Results,
     found: &FoundViolation,
-    failures: bool,
     interrupt: &Interrupt,
 ) -> Result<bool, Failure> {
     let temporary = TemporaryFolder::create("hunt")?;
     let has_failed = saved_failure::record(spec, results, temporary.path(), interrupt)?;
-    if !has_failed || failures {
+    if !has_failed || found.name == NO_FAILURE {
         return Ok(has_failed);
     }
     let events = temporary.path().join(&spec.name).join("latest/events.jsonl");

@@ -59,8 +59,7 @@ fn run(base: &SimSpec, program: &Arc<Program>, request: RunRequest) -> Result<Ru
     let files = InstanceFolders::temporary("hunt")?;
     let config = options::configuration(&spec, &scenario, program.clone(), options::network(&spec)?, &files)?;
     let verdict_after = request.judge_after.filter(|_| request.needs_verdict);
-    let judgement =
-        Judgement { failures: request.failures, check_time: spec.common.check_time, verdict_after };
+    let judgement = Judgement { check_time: spec.common.check_time, verdict_after };
     let rules = scenario.faults().map_or(Vec::new(), |script| script.faults.clone());
     let injector =
         Rc::new(RefCell::new(Injector::new(request.generator, rules, request.targeted, &request.ambushes)));

@@ -201,7 +201,7 @@ impl SearchStats {
                 *self.weakened.entry((check.name.clone(), gap)).or_default() += 1;
             }
         }
-        self.evidence.add(self.runs, case.instances, outcome);
+        self.evidence.add(self.runs, outcome);
         let is_late =
             outcome.found.as_ref().is_some_and(|found| found.kind.row().deadline == Some(Deadline::Progress));
         self.excused += u64::from(outcome.excuses_eventually || is_late && !is_failing);

@@ -39,8 +39,6 @@ const VERDICT_TIMEOUT: Duration = Duration::from_secs(3600);
 /// What counts as a violation.
 #[derive(Debug, Clone, Copy)]
 pub struct Judgement {
-    /// A failed instance is one.
-    pub failures: bool,
     /// Time for the check of each history.
     pub check_time: Duration,
     /// A run whose limit is later has to give a verdict.
@@ -69,7 +67,6 @@ pub fn observe<I: Default>(
     prepare(&mut simulation);
 
     let mut monitor = RunMonitor {
-        failures: judgement.failures,
         verdict_after: judgement.verdict_after,
         is_sandboxed,
         audit: audit.map(RunAudit::new),
@@ -94,8 +91,6 @@ pub fn observe<I: Default>(
 /// Collects violations and faults of a run.
 #[derive(Default)]
 struct RunMonitor {
-    /// Count failed instances as violations.
-    failures: bool,
     /// See [`Judgement`].
     verdict_after: Option<Duration>,
     is_sandboxed: bool,
@@ -107,6 +102,8 @@ struct RunMonitor {
     seeds: ProgramSeeds,
     audit: Option<RunAudit>,
     failure: Option<(u32, String)>,
+    /// An instance exited with an error while the verdict was due. It only counts if the run has no other violation.
+    early_exit: Option<FoundViolation>,
     finished: u32,
     check_results: CheckResults,
     /// See [`RunOutcome`].
@@ -119,7 +116,8 @@ struct RunMonitor {
     strikes: u32,
     faults: Vec<FaultPeriod>,
     fault_kinds: BTreeSet<String>,
-    has_failing_disk: bool,
+    /// The nodes whose reads or writes of files a fault has made fail.
+    failing_disks: BTreeSet<u32>,
 }
 
 /// Number of nodes or sets of connections that a fault affects. Its effect on messages is counted when they
@@ -165,9 +163,6 @@ impl RunMonitor {
         if checks.is_empty() && unreachable::is_used() {
             checks.add(Check::held(unreachable::NAME, CheckKind::Unreachable));
         }
-        if self.failures {
-            checks.add(Check::held(NO_FAILURE, CheckKind::Other));
-        }
         if let Some(FoundViolation { name, message, .. }) =
             self.found.as_ref().filter(|found| found.name == NO_FAILURE)
         {
@@ -189,7 +184,7 @@ impl RunMonitor {
             finished: self.finished,
             events: FaultEvents { strikes: self.strikes, messages: coverage.affected },
             fault_kinds: self.fault_kinds,
-            has_failing_disk: self.has_failing_disk,
+            has_failing_disk: !self.failing_disks.is_empty(),
             now: simulation.now(),
             recording: format!("{:032x}", simulation.fingerprint().1),
             checks,
@@ -241,8 +236,11 @@ impl RunMonitor {
                 self.strikes += affected_nodes(&fault, population);
                 let stops_node = matches!(fault, Fault::Crash { .. } | Fault::Restart { .. });
                 let has_effect = stops_node || self.is_sandboxed || !fault.needs_sandbox();
-                self.has_failing_disk |= has_effect
-                    && matches!(fault, Fault::FullDisk(_) | Fault::ReadErrors(..) | Fault::WriteErrors(..));
+                if has_effect
+                    && matches!(fault, Fault::FullDisk(_) | Fault::ReadErrors(..) | Fault::WriteErrors(..))
+                {
+                    self.failing_disks.extend(fault.affected(population));
+                }
                 self.fault_kinds.extend(has_effect.then(|| fault.name().to_owned()));
                 self.faults.push(FaultPeriod {
                     from: at,
@@ -300,6 +298,7 @@ impl RunMonitor {
             }
             _ => {}
         }
+        let is_exit = matches!(report, Report::Ended { reason: EndReason::Exit(_), .. });
         let (at, instance, what) = match report {
             Report::Check { instance, at, check } => return self.check(since(at), instance, *check),
             Report::Departure { departure, .. } if departure.kind == DepartureKind::Threshold => {
@@ -324,16 +323,24 @@ impl RunMonitor {
         };
         let message = splay_runtime::vm::error_names::with_paths(what.lines().next().unwrap_or_default());
         self.failure.get_or_insert_with(|| (instance, message.clone()));
-        if self.failures && self.found.is_none() {
-            let name = NO_FAILURE.to_owned();
-            self.found = Some(FoundViolation {
-                at: since(at),
-                instance: Some(instance),
-                name,
-                message,
-                ..FoundViolation::default()
-            });
+        // Stopping is the right response to a disk that fails.
+        if self.failing_disks.contains(&instance) {
+            return;
         }
+        // Nodes exit when they wait for a verdict in vain, and the missing verdict is the better report.
+        let awaits_verdict = match self.check_results.verdict() {
+            VerdictState::Absent => self.verdict_after.is_some(),
+            VerdictState::Awaited(_) => true,
+            VerdictState::Given => false,
+        };
+        let first = if is_exit && awaits_verdict { &mut self.early_exit } else { &mut self.found };
+        first.get_or_insert(FoundViolation {
+            at: since(at),
+            instance: Some(instance),
+            name: NO_FAILURE.to_owned(),
+            message,
+            ..FoundViolation::default()
+        });
     }
 
     fn check(&mut self, at: Duration, instance: u32, check: CheckReport) {
@@ -375,7 +382,7 @@ impl RunMonitor {
             return;
         }
         self.check_results.conclude(now, check_time);
-        self.found = self.check_results.violations().first().map(|violation| FoundViolation {
+        let violation = self.check_results.violations().first().map(|violation| FoundViolation {
             at: violation.at,
             instance: violation.instance,
             name: violation.name.clone(),
@@ -383,5 +390,6 @@ impl RunMonitor {
             operations: violation.operations.clone(),
             ..FoundViolation::default()
         });
+        self.found = violation.or(self.early_exit.take());
     }
 }

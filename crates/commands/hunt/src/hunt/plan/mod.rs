@@ -1,12 +1,11 @@
 //! Decides what a hunt may try, and how it judges its runs. Pure.
 //!
 //! The options only tell part of that. The program declares the rest while it runs: its deadlines, its judge, and the faults
-//! that it tolerates or rules out. So a [`DraftPlan`] starts from the options, and asks its caller for up to four trial runs:
+//! that it tolerates or rules out. So a [`DraftPlan`] starts from the options, and asks its caller for up to three trial runs:
 //!
 //! 1. The run without generated faults, which shows those declarations.
 //! 2. With `--permanent` and a judge, the same run without a verdict, in which the program may have other deadlines.
-//! 3. If the program failed under the faults of `--faults`, the run without them.
-//! 4. If it syncs files, a run in which all nodes restart cleanly, which shows whether it can survive a blackout.
+//! 3. If it syncs files, a run in which all nodes restart cleanly, which shows whether it can survive a blackout.
 //!
 //! The result is a [`HuntPlan`], within which the [planner](super::planner) chooses each run.
 
@@ -61,8 +60,6 @@ pub struct RunSettings {
     pub needs_verdict: bool,
     /// The script of `--faults`. Without one, faults excuse missed deadlines, as with `splay sim --excuse-deadlines`.
     pub own_faults: Option<Script>,
-    /// A failed instance or thread is a violation.
-    pub failures: bool,
     /// Whether the outcome names the rules that had no effect.
     pub audits: bool,
 }
@@ -127,7 +124,6 @@ impl HuntPlan {
 enum TrialKind {
     First,
     WithoutVerdict,
-    WithoutFaults,
     CleanRestarts,
 }
 
@@ -196,7 +192,6 @@ impl<'a> DraftPlan<'a> {
             judge_after: Some(judge_after),
             needs_verdict: false,
             own_faults: user_faults.then(|| start.script.clone()),
-            failures: args.failures,
             audits: false,
         };
         let plan = HuntPlan {
@@ -227,7 +222,6 @@ impl<'a> DraftPlan<'a> {
         match trial.kind {
             TrialKind::First => self.learn_first(outcome, remarks),
             TrialKind::WithoutVerdict => self.learn_deadlines(outcome, remarks),
-            TrialKind::WithoutFaults => self.learn_failure(outcome.failure, remarks),
             TrialKind::CleanRestarts => {
                 let limits = &self.plan.settings.generator.limits;
                 if let Some(found) = outcome.found
@@ -291,23 +285,6 @@ impl<'a> DraftPlan<'a> {
             if !settings.needs_verdict {
                 settings.judge_after = None;
             }
-        }
-        let failure = if settings.failures || first.found.is_some() { None } else { first.failure.clone() };
-        if failure.is_some() && !start.script.faults.is_empty() {
-            let calm = TestCase { script: Script::default(), ..start.clone() };
-            return Ok(Some(self.trial(TrialKind::WithoutFaults, calm)));
-        }
-        self.learn_failure(failure, remarks)
-    }
-
-    /// `failure`: the instance that fails or loses a thread even without faults, and its error.
-    fn learn_failure(&mut self, failure: Option<(u32, String)>, remarks: &mut Remarks) -> Next {
-        let HuntPlan { settings, first, .. } = &mut self.plan;
-        if let Some((_, error)) = failure {
-            remarks.note(&format!("the program fails even without faults: {error}"));
-            // Nodes fail when they wait for a verdict in vain, and the missing verdict is the better report.
-            let lacks_verdict = settings.needs_verdict && first.verdict != VerdictState::Given;
-            settings.failures = !lacks_verdict;
         }
         self.apply_declarations(remarks)?;
         Ok(self.plan_blackouts(remarks))

@@ -1,6 +1,6 @@
 use clap::{Args, Command, FromArgMatches};
 
-use super::TrialKind::{CleanRestarts, First, WithoutFaults, WithoutVerdict};
+use super::TrialKind::{CleanRestarts, First, WithoutVerdict};
 use super::*;
 use crate::monitor::FoundViolation;
 
@@ -63,10 +63,6 @@ fn judged() -> RunOutcome {
 
 fn waiting(seconds: u64) -> RunOutcome {
     RunOutcome { longest_wait: Some(SECONDS(seconds)), ..quiet() }
-}
-
-fn failing() -> RunOutcome {
-    RunOutcome { failure: Some((2, "boom".to_owned())), ..quiet() }
 }
 
 fn tolerating(faults: &str) -> RunOutcome {
@@ -140,19 +136,6 @@ fn declarations_change_the_faults_unless_the_user_chose_them() {
 fn tolerated_disk_faults_need_the_sandbox() {
     assert!(plan("", None, &[tolerating("wipe")]).error().contains("add --sandbox"));
     assert!(plan("--sandbox", None, &[tolerating("wipe")]).has_kind(FaultKind::Wipe));
-}
-
-#[test]
-fn a_failure_is_a_violation_only_if_it_happens_without_faults() {
-    assert!(plan("", None, &[failing()]).plan().settings.failures);
-    for (calm, is_violation) in [(failing(), true), (quiet(), false)] {
-        let planned = plan("", Some("at 1s crash node 2 for 1s"), &[failing(), calm]);
-        assert_eq!(planned.trial_kinds(), [First, WithoutFaults]);
-        assert_eq!(planned.trials[1].case.script, Script::default());
-        assert_eq!(planned.plan().settings.failures, is_violation);
-    }
-    let unjudged = RunOutcome { verdict: VerdictState::Awaited(SECONDS(36)), ..failing() };
-    assert!(!plan("", None, &[unjudged]).plan().settings.failures);
 }
 
 #[test]
