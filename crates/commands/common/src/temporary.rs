@@ -1,17 +1,20 @@
 //! Folders that a command removes before it ends.
 
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use tempfile::TempDir;
 
 use crate::failure::Failure;
 
-/// A temporary folder that is removed when dropped.
+/// A temporary folder that only this user can enter. It is removed when dropped.
 pub struct TemporaryFolder(TempDir);
 
 impl TemporaryFolder {
     pub fn create(what: &str) -> Result<TemporaryFolder, Failure> {
-        let folder = TempDir::with_prefix(format!("splay-{what}-"));
+        let (prefix, private) = (format!("splay-{what}-"), Permissions::from_mode(0o700));
+        let folder = tempfile::Builder::new().prefix(&prefix).permissions(private).tempdir();
         folder.map(TemporaryFolder).map_err(|source| Failure::Write { path: std::env::temp_dir(), source })
     }
 

@@ -18,6 +18,7 @@ mod file_state;
 mod listing;
 pub mod mirror;
 pub mod paths;
+pub mod private;
 mod record;
 pub mod saved;
 pub mod shell;

@@ -12,6 +12,7 @@ use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, flock};
+use splay_files::private;
 
 use crate::member::Member;
 use crate::service::{Entry, Service, State};
@@ -73,6 +74,8 @@ fn sync_folder(folder: &Path) -> Result<(), DiskError> {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, DiskError> {
+    // Earlier releases left their files readable by everybody.
+    private::restrict(path).map_err(failed("protect", path))?;
     let mut bytes = Vec::new();
     File::open(path).and_then(|mut file| file.read_to_end(&mut bytes)).map_err(failed("read", path))?;
     Ok(bytes)
@@ -82,9 +85,9 @@ impl Disk {
     /// Opens or makes a folder, and restores its service as of `now` (nanoseconds since 1970). `every`:
     /// number of changes between two snapshots.
     pub fn open(folder: &Path, member: Member, now: i64, every: u64) -> Result<(Disk, Service), DiskError> {
-        fs::create_dir_all(folder).map_err(failed("make the folder", folder))?;
+        private::create_folder(folder).map_err(failed("make the folder", folder))?;
         let lock_path = folder.join("lock");
-        let lock = OpenOptions::new().create(true).truncate(false).write(true).open(&lock_path);
+        let lock = private::options().truncate(false).write(true).open(&lock_path);
         let lock = lock.map_err(failed("open", &lock_path))?;
         flock(&lock, FlockOperation::NonBlockingLockExclusive)
             .map_err(|_| DiskError::Taken(folder.to_owned()))?;
@@ -157,7 +160,7 @@ impl Snapshot {
         let (path, new) = (folder.join(format!("snapshot-{number:020}")), folder.join("new-snapshot"));
         let bytes = record::snapshot_bytes(&state);
         let write = || {
-            let mut file = File::create(&new)?;
+            let mut file = private::create(&new)?;
             file.write_all(&bytes)?;
             file.sync_all()?;
             fs::rename(&new, &path)
@@ -176,7 +179,7 @@ impl Snapshot {
 fn new_log(folder: &Path, written: u64) -> Result<(File, PathBuf), DiskError> {
     let path = folder.join(format!("log-{written:020}"));
     let make = || {
-        let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
+        let mut file = private::options().append(true).open(&path)?;
         file.set_len(0)?;
         file.write_all(record::LOG)?;
         file.sync_all()?;

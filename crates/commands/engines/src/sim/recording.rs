@@ -17,6 +17,7 @@ use flate2::write::GzEncoder;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use splay_common::failure::{Failure, print_status};
+use splay_files::private;
 use splay_files::saved::RecordedFile;
 use splay_runtime::program::Program;
 use splay_simulator::Simulation;
@@ -113,7 +114,8 @@ pub fn create(
     let spec = &SimSpec { files: None, ..spec.clone() };
     let header = NewHeader { build: build(), application: fingerprint(program), notes, spec };
     let header = serde_json::to_vec(&header).expect("plain data always has a JSON form");
-    let file = File::create(path).map_err(unwritten)?;
+    // It will contain every file that the program reads, even those that only their owner may.
+    let file = private::create(path).map_err(unwritten)?;
     let entries = BufWriter::new(file.try_clone().map_err(unwritten)?);
     let recorder = Recorder::to(Box::new(entries), &header).map_err(unwritten)?;
     splay_files::uses::start();

@@ -6,7 +6,7 @@
 //! length, CRC-32 of the length and the payload (each four bytes, little-endian), payload.
 
 use std::collections::BTreeSet;
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -14,6 +14,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use rustix::fs::FlockOperation;
+use splay_files::private;
 use splay_model::Errno;
 
 use crate::objstore::objects::changes::Changes;
@@ -101,7 +102,7 @@ impl Lock {
             return Err(DirectoryError::InUse(folder.to_owned()));
         }
         let name = path.join("lock");
-        let taken = OpenOptions::new().create(true).truncate(false).write(true).open(&name);
+        let taken = private::options().truncate(false).write(true).open(&name);
         let taken =
             taken.map_err(|source| failed("open", &name, source)).and_then(
                 |file| match rustix::fs::fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
@@ -208,7 +209,7 @@ impl Directory {
         space: Rc<dyn Space>,
         found: impl FnMut(Changes),
     ) -> Outcome<Directory> {
-        std::fs::create_dir_all(folder).map_err(|source| failed("make the folder", folder, source))?;
+        private::create_folder(folder).map_err(|source| failed("make the folder", folder, source))?;
         let lock = Lock::take(folder)?;
         let mut generations = Vec::new();
         let entries = std::fs::read_dir(folder).map_err(|source| failed("read", folder, source))?;
@@ -230,7 +231,9 @@ impl Directory {
             let _ = std::fs::remove_file(log_path(folder, old));
         }
         let path = log_path(folder, generation);
-        let opened = OpenOptions::new().create(true).truncate(false).read(true).write(true).open(&path);
+        // Earlier releases left their logs readable by everybody.
+        private::restrict(&path).map_err(|source| failed("protect", &path, source))?;
+        let opened = private::options().truncate(false).read(true).write(true).open(&path);
         let mut file = opened.map_err(|source| failed("open", &path, source))?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).map_err(|source| failed("read", &path, source))?;
@@ -374,7 +377,7 @@ impl Directory {
         payloads: impl Iterator<Item = Vec<u8>>,
         reserved: &mut u64,
     ) -> Outcome<(File, u64)> {
-        let opened = OpenOptions::new().create(true).truncate(true).read(true).write(true).open(path);
+        let opened = private::options().truncate(true).read(true).write(true).open(path);
         let mut file = opened.map_err(|source| failed("open", path, source))?;
         let mut buffer = MAGIC.to_vec();
         let mut put = |buffer: &mut Vec<u8>| {
