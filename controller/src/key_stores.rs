@@ -105,6 +105,7 @@ impl KeyStores {
         let limits = ClientLimits {
             authorization: spec.etcd.as_ref().map(EtcdAccess::authorization),
             max_body_bytes: self.max_bytes / 4,
+            is_loopback: false,
         };
         let (site, changes) = Site::logged(service, limits);
         let (close, closed) = watch::channel(false);

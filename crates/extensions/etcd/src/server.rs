@@ -2,6 +2,7 @@
 //! arrived to the log at once, and then applies them.
 
 mod body;
+mod browsers;
 mod changes;
 mod log_writer;
 mod site;
@@ -86,10 +87,14 @@ pub fn start(
         .build()
         .map_err(ServerError::Threads)?;
     let failure = Arc::<Mutex<Option<DiskError>>>::default();
+    let is_loopback = listeners
+        .iter()
+        .all(|listener| listener.local_addr().is_ok_and(|address| address.ip().is_loopback()));
+    let limits = ClientLimits { is_loopback, ..ClientLimits::default() };
     let (site, log) = match disk {
-        None => (Site::new(service, ClientLimits::default()), None),
+        None => (Site::new(service, limits), None),
         Some(disk) => {
-            let (site, changes) = Site::logged(service, ClientLimits::default());
+            let (site, changes) = Site::logged(service, limits);
             let shared = failure.clone();
             let fail = move |error| {
                 shared.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(error);

@@ -19,6 +19,7 @@ use std::process::ExitCode;
 
 use clap::{ArgMatches, FromArgMatches};
 use splay_runtime::registry::{Extension, add_libraries};
+use splay_runtime::vm::{Ctx, Stack};
 
 pub use failure::{Failure, STATUS_BROKEN, print_status};
 
@@ -69,6 +70,12 @@ for name, value in pairs(_G) do
   end
 end
 ";
+
+/// Sets the field `default_ip` of the table on top: where a server without a password listens unless the program names an address.
+fn set_default_ip(cx: &Ctx, stack: Stack) {
+    stack.push_str(if cx.is_in_job() { "*" } else { "127.0.0.1" });
+    stack.set_field(-2, c"default_ip");
+}
 
 /// Reads the options of a command.
 fn parsed<T: FromArgMatches>(matches: &ArgMatches) -> Result<T, Failure> {

@@ -76,11 +76,15 @@ fn handlers_run_from_the_command_line() {
     assert!(outcome.err.starts_with("splay: -EIO (-5): counter:5: "), "{}", outcome.err);
     let outcome = exec(&["votes", "missing.lua", "add"]).ended(3);
     assert_eq!(outcome.err, "splay: no such file: missing.lua\n");
-    let outcome = Outcome::of(workspace.splay(&["objstore", "serve", "--port", &port])).ended(5);
+    let outcome = Outcome::of(workspace.splay(&["objstore", "serve", "--port", &port, "--memory"])).ended(5);
     assert!(outcome.err.contains("address already in use"), "{}", outcome.err);
     server.kill();
     let outcome = exec(&["votes", "counter", "add", "1"]).ended(7);
     assert_eq!(outcome.err, format!("splay: 127.0.0.1:{port}: connection refused\n"));
+    for (options, count) in [(&[][..], "4"), (&["--memory", "--no-secret"], "1")] {
+        let _server = Server::start(&workspace, &[&["--port", &port], options].concat());
+        assert_eq!(exec(&["votes", "counter.lua", "add", "1"]).ended(0).out, count, "{options:?}");
+    }
 }
 
 #[test]
@@ -126,7 +130,8 @@ fn a_ceph_client_finds_its_store_or_says_so() {
     let workspace = Workspace::new();
     let port = free_ports(1).to_string();
     let _server = Server::start(&workspace, &["--port", &port]);
-    workspace.write("cluster.conf", &format!("[global]\nmon host = 127.0.0.1:{port}\n"));
+    let key = workspace.read("objstore.secret");
+    workspace.write("cluster.conf", &format!("[global]\nmon host = 127.0.0.1:{port}\nkey = {key}"));
     workspace.write(
         "client.lua",
         "local cluster = require('rados').create()
@@ -148,21 +153,24 @@ fn a_ceph_client_finds_its_store_or_says_so() {
 }
 
 #[test]
-fn a_store_for_other_machines_asks_for_its_secret() {
+fn a_store_asks_for_its_secret() {
     let workspace = Workspace::new();
     workspace.write("read.lua", "function size() return (cls.stat()) end cls.register(size)");
     workspace.write("wrong", "guessed\n");
     workspace.write("call.lua", CALLS);
     let port = free_ports(1).to_string();
-    let _server = Server::start(&workspace, &["--port", &port, "--host", "0.0.0.0"]);
+    let _server = Server::start(&workspace, &["--port", &port]);
     let exec = |words: &[&str]| {
         let all = [&["objstore", "exec", "--port", &port], words, &["o", "cls.create()", ""]].concat();
         Outcome::of(workspace.splay(&all))
     };
     let secret = std::fs::read_to_string(workspace.path().join("objstore.secret")).expect("it was made");
     assert_eq!(secret.trim().len(), 64);
-    let refused = exec(&[]).ended(1);
-    assert_eq!(refused.err, "splay: -EACCES (-13): the store asks for a secret\n");
+    let elsewhere = Workspace::new();
+    let refused =
+        Outcome::of(elsewhere.splay(&["objstore", "exec", "--port", &port, "o", "cls.create()", ""]))
+            .ended(1);
+    assert_eq!(refused.err, "splay: -EACCES (-13): the store asks for a secret (see --secret-file)\n");
     let refused = exec(&["--secret-file", "wrong"]).ended(7);
     assert!(refused.err.ends_with(": the store there has another secret\n"), "{}", refused.err);
     exec(&["--secret-file", "objstore.secret"]).ended(0);
@@ -203,11 +211,11 @@ end)
 const CALLED: &str = "\
 true\tnil\tnil
 nil\tNo data available\t61
-3\tthe store asks for a secret
-the store asks for a secret
+3\tthe store asks for a secret (see --secret-file)
+the store asks for a secret (see --secret-file)
 once\tnil\tnil
 false\tnot available to remote callers: os.time
-nil\tthe store asks for a secret\t13
+nil\tthe store asks for a secret (see --secret-file)\t13
 ";
 
 /// Programs and commands connect with the authority's certificate and the secret. The server rejects clients
@@ -222,7 +230,7 @@ fn a_store_with_certificates_speaks_tls_alone() {
     let (secret, verified) = (port.to_string(), (port + 1).to_string());
     let tls = ["--tls", "require", "--tls-certificates", "."];
     let serve = |port: &str, words: &[&str]| {
-        Server::start(&workspace, &[&["--port", port, "--host", "0.0.0.0"], &tls[..], words].concat())
+        Server::start(&workspace, &[&["--port", port, "--memory"], &tls[..], words].concat())
     };
     let _servers = [serve(&secret, &["--secret-file", "secret"]), serve(&verified, &["--tls-verify-peer"])];
     assert!(!workspace.path().join("objstore.secret").exists(), "certificates are asked for in its place");
@@ -289,10 +297,10 @@ fn errors_at_the_start_are_one_line() {
         Outcome::of(workspace.splay(&all))
     };
     workspace.write("bad.lua", "function");
-    let outcome = serve(&["--class", "bad.lua"]).ended(4);
+    let outcome = serve(&["--class", "bad.lua", "--memory", "--no-secret"]).ended(4);
     assert!(outcome.err.starts_with("splay: bad:1: "), "{}", outcome.err);
     serve(&["--class", "missing.lua"]).ended(3);
-    serve(&["--flush", "never"]).ended(2);
+    serve(&["--memory", "--flush", "never"]).ended(2);
     Outcome::of(workspace.splay(&["objstore", "serve", "--port", "0"])).ended(2);
     workspace.write("file", "");
     let outcome = serve(&["--dir", "file"]).ended(6);
@@ -341,7 +349,7 @@ fn a_killed_store_has_all_that_it_acknowledged() {
         let workspace = Workspace::new();
         workspace.write("writer.lua", WRITER);
         let port = free_ports(1).to_string();
-        let words = ["--port", &port, "--dir", "objects", "--flush", flush];
+        let words = ["--port", &port, "--no-secret", "--flush", flush];
         let server = Server::start(&workspace, &words);
         let writer = |name: &str| {
             Command::new(env!("CARGO_BIN_EXE_splay"))

@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::body::Body;
 use super::changes::{Changes, PendingChange, failed};
-use super::now;
+use super::{browsers, now};
 use crate::error::{Code, KeyError};
 use crate::member::Member;
 use crate::reply::Reply;
@@ -55,11 +55,13 @@ pub struct ClientLimits {
     pub authorization: Option<String>,
     /// Greatest size of a body in bytes.
     pub max_body_bytes: usize,
+    /// Whether the server only listens on loopback, where no client needs a domain name.
+    pub is_loopback: bool,
 }
 
 impl Default for ClientLimits {
     fn default() -> Self {
-        ClientLimits { authorization: None, max_body_bytes: MAX_FORM_BYTES }
+        ClientLimits { authorization: None, max_body_bytes: MAX_FORM_BYTES, is_loopback: false }
     }
 }
 
@@ -155,6 +157,11 @@ impl Site {
     async fn answer(self: &Arc<Self>, request: hyper::Request<Incoming>) -> Response<Body> {
         let (parts, incoming) = request.into_parts();
         let sent = collect(incoming, self.limits.max_body_bytes).await;
+        if let Some(why) =
+            browsers::refusal(&parts.headers, self.limits.is_loopback, &self.member.client_urls)
+        {
+            return self.respond(Reply::message(403, why), None);
+        }
         if let Some(wanted) = &self.limits.authorization {
             let given = parts.headers.get(AUTHORIZATION).map_or(&[][..], HeaderValue::as_bytes);
             if !same(given, wanted.as_bytes()) {

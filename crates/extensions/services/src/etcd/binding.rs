@@ -12,7 +12,7 @@ use splay_runtime::vm::{Ctx, NativeError, NativeModule, Return, Stack};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.etcd_core",
-    open: |_, stack| {
+    open: |cx, stack| {
         function_table(
             stack,
             &[
@@ -24,6 +24,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"expire", expire),
             ],
         );
+        crate::set_default_ip(cx, stack);
     },
 };
 

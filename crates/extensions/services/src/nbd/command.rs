@@ -24,7 +24,7 @@ const EXAMPLES: &str = "\
 Examples:
   echo 'function open() return {} end function get_size() return 2^20 end
     function pread(_, count) return (\"x\"):rep(count) end' > disk.lua
-  splay nbd -p 10809 -i 127.0.0.1 disk.lua     serve the disk at nbd://localhost:10809
+  splay nbd disk.lua                           serve the disk at nbd://localhost:10809
   splay nbd -U disk.sock disk.lua              serve it on a Unix socket
   splay nbd disk.lua --run 'nbdinfo \"$uri\"'    serve it until a command exits
   splay nbd --dump-plugin disk.lua             list the callbacks that the script defines
@@ -53,7 +53,7 @@ pub struct NbdArgs {
     /// Listen on this TCP port (default 10809; 0 picks a free one).
     #[arg(short, long, value_name = "PORT")]
     port: Option<u16>,
-    /// Listen on this address only.
+    /// Listen on this address instead of 127.0.0.1. Anyone who can reach it can use the disk.
     #[arg(short = 'i', long = "ipaddr", value_name = "ADDRESS")]
     ip: Option<String>,
     /// Reject writes.

@@ -1,14 +1,13 @@
 //! `splay objstore`: serves an object store to other nodes, or runs a handler on one of its objects.
 
-use std::fs::OpenOptions;
 use std::io::{self, Write};
 use std::net::IpAddr;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::{Args, Subcommand, ValueEnum, ValueHint};
+use splay_files::private;
 use splay_model::quantity;
 use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode, OutputStream};
 use splay_runtime::program::Program;
@@ -22,16 +21,16 @@ use crate::{Failure, STATUS_BROKEN, print_status};
 const EXAMPLES: &str = "\
 Examples:
   echo 'function set(input) cls.map_set_val(\"last\", input) end cls.register(set)' > last.lua
-  splay objstore serve --port 7480 --dir objects --class last.lua
-      serve a durable store with the class `last`; then, in another terminal:
+  splay objstore serve --port 7480 --class last.lua
+      serve a store with the class `last`; then, in another terminal in the same folder:
   splay objstore exec --port 7480 events last set 3
       call that class's `set` handler on the object `events`, with the input `3`
   echo 4 | splay objstore exec --port 7480 events last.lua set -
       send the script with the call, and read the input from a pipe
   splay objstore serve --port 7480 --host 0.0.0.0
-      accept other machines, which need the secret that is written to `objstore.secret`
-  splay objstore exec --host 10.0.0.1 --port 7480 --secret-file objstore.secret a last.lua set 3
-      call it from another machine that has a copy of that file
+      accept other machines too
+  splay objstore exec --host 10.0.0.1 --port 7480 a last.lua set 3
+      call it from another machine that has a copy of `objstore.secret`
   splay objstore serve --port 7480 --host 0.0.0.0 --tls require --tls-certificates keys
       encrypt all connections; clients need `--tls require` too";
 
@@ -41,7 +40,7 @@ SIGHUP or SIGQUIT.
 
 Programs connect with `objstore.connect({ ip = ..., port = ... }, { secret = ... })`.
 
-A store that other machines can reach is protected by a secret, which both sides prove they know
+The store is protected by a secret, which both sides prove they know
 without sending it. The connection is encrypted only with `--tls require`. If clients must present a
 certificate (`--tls-verify-peer`), they don't need a secret unless you also pass `--secret-file`.
 
@@ -55,8 +54,8 @@ one per line, followed by its return value if that isn't 0.
 Exit status: 0 the handler returned 0 or more, 1 it returned an error and nothing was changed;
 2 usage error, 3 the script file is missing, 7 no response.";
 
-/// Default file of the secret of a store that other machines can reach.
 const SECRET_FILE: &str = "objstore.secret";
+const DEFAULT_FOLDER: &str = "default.objstore";
 
 /// Serve an object store, or run handlers on its objects.
 #[derive(Debug, Args)]
@@ -101,11 +100,10 @@ struct ServeArgs {
     /// Listen on this address (0.0.0.0 for all of this machine's addresses).
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1")]
     host: IpAddr,
-    /// Require the secret in this file, which is created if missing [default: objstore.secret, or no secret
-    /// if only this machine can reach the store].
+    /// Require the secret in this file, which is created if missing [default: objstore.secret].
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     secret_file: Option<PathBuf>,
-    /// Serve other machines without a secret: anyone who can reach the port can run handlers.
+    /// Serve without a secret: anyone who can reach the port can run handlers.
     #[arg(long, conflicts_with = "secret_file")]
     no_secret: bool,
     /// Whether to encrypt connections.
@@ -113,11 +111,14 @@ struct ServeArgs {
     tls: Tls,
     #[command(flatten)]
     certificates: ServerCertificates,
-    /// Keep the objects in this folder (created if missing) instead of only in memory.
-    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
-    dir: Option<PathBuf>,
+    /// Keep the objects in this folder, which is created if missing.
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, default_value = DEFAULT_FOLDER)]
+    dir: PathBuf,
+    /// Keep everything in memory, starting with an empty store each time.
+    #[arg(long, conflicts_with_all = ["dir", "flush"])]
+    memory: bool,
     /// When to sync changes to disk. Killing the process never loses any changes.
-    #[arg(long, value_enum, default_value_t = Flush::Commit, value_name = "WHEN", requires = "dir")]
+    #[arg(long, value_enum, default_value_t = Flush::Commit, value_name = "WHEN")]
     flush: Flush,
     /// Install a class, named after its file without `.lua`; repeatable.
     #[arg(long, value_name = "FILE.lua", value_hint = ValueHint::FilePath)]
@@ -150,7 +151,7 @@ struct ExecArgs {
     /// Connect to this port.
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     port: u16,
-    /// Authenticate with the secret in this file.
+    /// Authenticate with the secret in this file [default: objstore.secret, if the store asks for one].
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     secret_file: Option<PathBuf>,
     /// Whether to encrypt the connection.
@@ -189,7 +190,7 @@ local store, reason = objstore.open {
   log_level = tonumber(level), compat = compat,
   max_memory = tonumber(arg[11]), max_steps = tonumber(arg[12]), max_seconds = tonumber(arg[13]),
 }
-if not store then fail(6, reason) end
+if not store then fail(6, reason .. "; see --dir and --memory") end
 for i = 14, #arg, 2 do
   local ok, why = store:install(arg[i], arg[i + 1])
   if not ok then fail(4, why) end
@@ -206,16 +207,17 @@ events.run(function()
   local ok, why = objstore.serve(store, service)
   if not ok and why:lower():find("pem", 1, true) then fail(3, why) end
   if not ok then fail(5, "port " .. port .. ": " .. why) end
+  if folder ~= "" then io.stderr:write("splay: the data is in ", folder, "\n") end
   print("objstore: serving on " .. (host:find(":") and "[" .. host .. "]" or host) .. ":" .. port)
   io.stdout:flush()
 end)
 "#;
 
 /// Runs a handler. Arguments: address, port, secret, folder of certificates, name of the server, seconds,
-/// object, class, handler, input.
+/// object, class, handler, input, and the secret to try if the store asks for one.
 const CLIENT: &str = r#"
 require "splay.base"
-local host, port, secret, tls, name, seconds, oid, class, handler, input = unpack(arg)
+local host, port, secret, tls, name, seconds, oid, class, handler, input, spare = unpack(arg)
 if input == "-" then input = io.read("*a") end
 events.run(function()
   local node = { ip = host, port = tonumber(port) }
@@ -224,8 +226,15 @@ events.run(function()
     connection.tls = require("splay.certificates").of_client(tls)
     connection.tls.server_name = name
   end
-  local far = require("splay.objstore").connect(node, connection)
-  local ret, output, log = far:exec(oid, class, handler, input)
+  local function exec()
+    return require("splay.objstore").connect(node, connection):exec(oid, class, handler, input)
+  end
+  local ret, output, log = exec()
+  -- A handler's own -EACCES comes without an error message.
+  if ret == -require("splay.errno").EACCES and log.error and spare ~= "" then
+    connection.secret = spare
+    ret, output, log = exec()
+  end
   if not ret then
     io.stderr:write("splay: ", host, ":", port, ": ", output, "\n")
     os.exit(7)
@@ -278,7 +287,7 @@ fn secret(path: &Path) -> Result<String, Failure> {
 
 /// Creates a file with a random secret for this user alone, unless it exists.
 fn make_secret(path: &Path) -> Result<(), Failure> {
-    let made = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
+    let made = private::options().write(true).create_new(true).open(path);
     let written = match made {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
         Err(error) => Err(error),
@@ -300,13 +309,13 @@ fn encryption(tls: Tls, folder: &Path) -> Result<String, Failure> {
 
 fn serve(args: ServeArgs) -> Result<ExitCode, Failure> {
     let certified = args.tls == Tls::Require && args.certificates.verify_peer;
-    let open = args.no_secret || certified || args.host.is_loopback();
+    let open = args.no_secret || certified;
     let file = args.secret_file.or_else(|| (!open).then(|| PathBuf::from(SECRET_FILE)));
     let secret = match &file {
         Some(file) => make_secret(file).and_then(|()| secret(file))?,
         None => String::new(),
     };
-    let folder = args.dir.as_ref().map_or(Some(""), |dir| dir.to_str());
+    let folder = if args.memory { Some("") } else { args.dir.to_str() };
     let folder = folder.ok_or_else(|| Failure::Usage("the folder's name is not UTF-8".to_owned()))?;
     let flush = match args.flush {
         Flush::Commit => "commit",
@@ -343,10 +352,14 @@ fn serve(args: ServeArgs) -> Result<ExitCode, Failure> {
 fn exec(args: ExecArgs) -> Result<ExitCode, Failure> {
     let class = if args.class.ends_with(".lua") { read(Path::new(&args.class))? } else { args.class };
     let (port, timeout) = (args.port.to_string(), args.timeout.to_string());
-    let secret = args.secret_file.as_deref().map(secret).transpose()?.unwrap_or_default();
+    let (secret, spare) = match &args.secret_file {
+        Some(file) => (secret(file)?, String::new()),
+        None if Path::new(SECRET_FILE).exists() => (String::new(), secret(SECRET_FILE.as_ref())?),
+        None => (String::new(), String::new()),
+    };
     let folder = encryption(args.tls, &args.certificates.folder)?;
     let name = args.certificates.hostname.unwrap_or_else(|| args.host.clone());
-    let call = [args.object, class, args.handler, args.input];
+    let call = [args.object, class, args.handler, args.input, spare];
     run(CLIENT, [vec![args.host, port, secret, folder, name, timeout], call.to_vec()].concat(), run_program)
 }
 

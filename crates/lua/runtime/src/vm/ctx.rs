@@ -256,6 +256,11 @@ impl Ctx {
         self.number
     }
 
+    /// Whether it's a node of a run, a simulation or a testbed's job, whose engine decides who can reach it.
+    pub fn is_in_job(&self) -> bool {
+        self.job.is_some()
+    }
+
     pub fn mode(&self) -> &InstanceMode {
         &self.setup.mode
     }

@@ -522,6 +522,7 @@ function M.new(opts)
 end
 
 --- Starts an embedded, in-memory server that responds like etcd 3.4. Nothing is written to disk.
+--- Outside a job, it listens on 127.0.0.1 unless you pass a node.
 ---
 --- `etcd.serve(2380):stop()`
 ---

@@ -65,7 +65,8 @@ local M = {}
 --- means 16. If unset, callbacks are serialized across the whole server, as in nbdkit
 ---@field exports table<string, splay.nbd.Plugin>? disks to serve instead of `plugin`, keyed by
 --- export name
----@field ip string? address to bind to; defaults to all addresses
+---@field ip string? address to bind to; defaults to 127.0.0.1, or in a job to the instance's
+--- addresses
 ---@field tls splay.nbd.Tls? TLS settings, which enable encrypted connections
 ---@field log nil|fun(text: string) called with each error message; by default, errors go to `l_o`
 
@@ -154,7 +155,7 @@ local function listen(address, ip)
   end
   local port = tonumber(address)
   if not port then error("nbd.serve: no port or path", 3) end
-  return socket.bind(ip or "*", port)
+  return socket.bind(ip or core.default_ip, port)
 end
 
 local function check_plugin(plugin)

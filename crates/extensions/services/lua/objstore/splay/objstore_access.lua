@@ -11,7 +11,7 @@ local SESSIONS = 1000
 --- Number of calls of a session that can arrive out of order.
 local WINDOW = 4096
 --- Answer to a call without the secret, and its error number EACCES.
-local WANTED, EACCES = "the store asks for a secret", 13
+local WANTED, EACCES = "the store asks for a secret (see --secret-file)", 13
 
 local function digest(key, ...)
   return crypto.hmac.digest("sha256", table.concat({ ... }, ":"), key, true)

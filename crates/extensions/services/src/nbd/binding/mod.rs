@@ -46,6 +46,7 @@ fn open(cx: &Ctx, stack: Stack) {
     cx.extension::<SessionLibrary>().metatable.set(stack.store());
     function_table(stack, &[(c"session", session)]);
     stack.add_functions(&scripts::FUNCTIONS);
+    crate::set_default_ip(cx, stack);
 }
 
 /// Registry reference of the metatable.

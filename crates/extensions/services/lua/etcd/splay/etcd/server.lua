@@ -182,8 +182,8 @@ end
 ---@return splay.etcd.Server? server nil if the port can't be bound
 ---@return string? reason
 function M.serve(port, name)
-  local ip = "*"
-  if is_node(port) then ip, port = port.ip or "*", port.port end
+  local ip = core.default_ip
+  if is_node(port) then ip, port = port.ip or ip, port.port end
   local listener, reason = socket.bind(ip, port, 1024)
   if not listener then return nil, reason end
   listener:settimeout(nil)
