@@ -100,6 +100,14 @@ class Ssh(common.Machines):
         for host, names in [("node1", "lab"), ("node2", "lab"), ("node3", "node2")]:
             self.assertIn("0 of them missing", sweep(host, names))
 
+    def test_runs_belong_to_the_jump_host_that_an_alias_resolves_to(self):
+        self.cluster.write("real.toml", 'app = "step.lua"\nengine = "run"\nseeds = "1"\n')
+        for gateway, missing in [("node1", 1), ("node2", 1), ("node1", 0)]:
+            hosts = f"Host gate\n HostName {gateway}\nHost lab\n HostName 127.0.0.1\n HostKeyAlias node1\n ProxyJump gate\n"
+            self.cluster.write("config", "Port 23022\nLogLevel ERROR\n" + hosts)
+            sweep = self.cluster.run("SPLAY_SSH='ssh -F config' splay experiment run real.toml --on ssh:lab")
+            self.assertEqual("0 of them missing" in sweep, missing == 0, sweep)
+
     def test_relative_xdg_folders_are_ignored(self):
         self.cluster.write("login", 'exec ssh "$1" "XDG_STATE_HOME=state XDG_CACHE_HOME=cache $2"')
         variables = "SPLAY_SSH='sh /tmp/study/login' XDG_STATE_HOME=state"

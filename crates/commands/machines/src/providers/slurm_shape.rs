@@ -4,6 +4,7 @@
 //! sweep has to know which runs are missing before it waits in the queue, so a request is described by its options, by the
 //! environment variables that stand for options, and by Slurm's defaults.
 
+use std::collections::BTreeMap;
 use std::process::Command;
 
 use super::output_of;
@@ -13,31 +14,38 @@ use crate::identity::Identity;
 /// The options that say nothing about the machines, with their short forms.
 const BOOKKEEPING: &str = "--time -t --time-min --begin -b --deadline --job-name -J \
     --account -A --acctg-freq --bell --chdir -D --comment --dependency -d --error -e \
-    --export --hold --immediate -I --input -i --kill-command -K --mail-type --mail-user --nice --no-bell \
-    --no-kill --no-requeue --open-mode --output -o --priority --profile --qos -q --quiet --requeue --signal \
-    --verbose --wait-all-nodes --wckey";
+    --export --export-file --get-user-env --hold -H --ignore-pbs --immediate -I --input -i --kill-command -K \
+    --kill-on-invalid-dep --mail-type --mail-user --nice --no-bell --no-kill -k --no-requeue --open-mode \
+    --output -o --parsable --priority --profile --qos -q --quiet -Q --requeue --signal --verbose -v --wait -W \
+    --wait-all-nodes --wckey";
 
-/// The variables that choose nodes or parts of them, without their prefix, and the spellings of their options. See "Input
-/// environment variables" in salloc(1) and sbatch(1).
-const VARIABLES: [(&str, &[&str]); 17] = [
+/// The short options in [`BOOKKEEPING`] that take no value, so that others can follow in the same word.
+const FLAGS: [char; 4] = ['H', 'Q', 'v', 'W'];
+
+/// Slurm keeps adding variables, so each one with the submitter's prefix counts, and stands for the option of the same name:
+/// `SALLOC_MEM_PER_CPU` for `--mem-per-cpu`. These are the ones whose option has another name, or more than one.
+const SPELLINGS: [(&str, &[&str]); 12] = [
+    ("BURST_BUFFER", &["--bb"]),
     ("CONSTRAINT", &["-C", "--constraint"]),
-    ("CONTAINER", &["--container"]),
     ("CORE_SPEC", &["--core-spec", "-S"]),
-    ("CPUS_PER_GPU", &["--cpus-per-gpu"]),
-    ("EXCLUSIVE", &["--exclusive"]),
+    ("CPU_FREQ_REQ", &["--cpu-freq"]),
+    ("DEBUG", &["--verbose"]),
+    ("DISTRIBUTION", &["--distribution", "-m"]),
     ("GPUS", &["--gpus", "-G"]),
-    ("GPUS_PER_NODE", &["--gpus-per-node"]),
-    ("GPUS_PER_TASK", &["--gpus-per-task"]),
-    ("GRES", &["--gres"]),
-    ("HINT", &["--hint"]),
-    ("MEM_PER_CPU", &["--mem-per-cpu"]),
-    ("MEM_PER_GPU", &["--mem-per-gpu"]),
+    ("KILL_CMD", &["--kill-command"]),
     ("MEM_PER_NODE", &["--mem"]),
-    ("NETWORK", &["--network"]),
+    ("OVERCOMMIT", &["--overcommit", "-O"]),
     ("REQ_SWITCH", &["--switches"]),
-    ("RESERVATION", &["--reservation"]),
-    ("THREADS_PER_CORE", &["--threads-per-core"]),
+    ("TIMELIMIT", &["--time"]),
 ];
+
+/// The variables that both submitters read, with their options.
+const COMMON_VARIABLES: [(&str, &[&str]); 2] =
+    [("SLURM_HINT", &["--hint"]), ("SLURM_HOSTFILE", &["--nodefile", "-F", "--nodelist", "-w"])];
+
+fn is_bookkeeping(option: &str) -> bool {
+    BOOKKEEPING.split_whitespace().any(|known| known == option)
+}
 
 /// The command that makes the request. Each only reads the variables with its own prefix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,11 +55,19 @@ pub enum Submitter {
 }
 
 impl Submitter {
-    fn variable(self, name: &str) -> Option<String> {
-        variable(&match self {
-            Submitter::Salloc => format!("SALLOC_{name}"),
-            Submitter::Sbatch => format!("SBATCH_{name}"),
-        })
+    /// Its variables, without their prefix.
+    fn variables(self) -> BTreeMap<String, String> {
+        let prefix = match self {
+            Submitter::Salloc => "SALLOC_",
+            Submitter::Sbatch => "SBATCH_",
+        };
+        let mut variables = BTreeMap::new();
+        for (name, value) in std::env::vars_os() {
+            if let Some(name) = name.to_string_lossy().strip_prefix(prefix) {
+                variables.insert(name.to_owned(), value.to_string_lossy().into_owned());
+            }
+        }
+        variables
     }
 }
 
@@ -79,6 +95,11 @@ fn parse_options(words: &[String]) -> Vec<SlurmOption> {
             last.words.push(word.clone());
             continue;
         }
+        // `-QN3` means `-Q -N3`.
+        let word = &match word.strip_prefix('-').map(|letters| letters.trim_start_matches(FLAGS)) {
+            Some(rest) if !rest.is_empty() => format!("-{rest}"),
+            _ => word.clone(),
+        };
         let parts = if word.starts_with("--") { word.split_once('=') } else { word.split_at_checked(2) };
         let (name, value) = match parts {
             Some((name, value)) if !value.is_empty() => (name, Some(value.to_owned())),
@@ -107,7 +128,7 @@ impl Shape {
                 "--clusters" | "--cluster" | "-M" => shape.cluster = option.value,
                 "--partition" | "-p" => shape.partition = option.value,
                 "--nodes" | "-N" => shape.nodes = option.value,
-                name if BOOKKEEPING.split_whitespace().any(|known| known == name) => {}
+                name if is_bookkeeping(name) => {}
                 _ => shape.other_options.push(option),
             }
         }
@@ -131,11 +152,16 @@ impl Shape {
         }
     }
 
-    fn add_variables(&mut self, submitter: Submitter) {
-        self.cluster = self.cluster.take().or_else(|| submitter.variable("CLUSTERS"));
-        self.partition = self.partition.take().or_else(|| submitter.variable("PARTITION"));
-        for (name, spellings) in VARIABLES {
-            if let Some(value) = submitter.variable(name) {
+    /// Options on the command line win.
+    fn add_variables(&mut self, mut variables: BTreeMap<String, String>) {
+        self.cluster = self.cluster.take().or(variables.remove("CLUSTERS"));
+        self.partition = self.partition.take().or(variables.remove("PARTITION"));
+        for (name, value) in variables {
+            let regular = format!("--{}", name.to_lowercase().replace('_', "-"));
+            let regular = [regular.as_str()];
+            let spellings =
+                SPELLINGS.iter().find(|(known, _)| *known == name).map_or(&regular[..], |(_, all)| all);
+            if !is_bookkeeping(spellings[0]) {
                 self.add_option(spellings, value);
             }
         }
@@ -171,7 +197,12 @@ pub fn identify(options: &[String], submitter: Submitter) -> Identity {
         shape.add_option(&["-C"], constraint);
     }
     if job.is_none() || submitter == Submitter::Sbatch {
-        shape.add_variables(submitter);
+        shape.add_variables(submitter.variables());
+        for (name, spellings) in COMMON_VARIABLES {
+            if let Some(value) = variable(name) {
+                shape.add_option(spellings, value);
+            }
+        }
     }
     let partition = shape.partition.clone();
     let name = shape.name_with_defaults();
@@ -189,11 +220,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn every_variable_counts_unless_it_is_bookkeeping_or_overridden() {
+        let name = |options: &str, variables: &[(&str, &str)]| {
+            let mut shape = Shape::requested(&shlex::split(options).unwrap());
+            shape.add_variables(variables.iter().map(|&(name, value)| (name.into(), value.into())).collect());
+            shape.words().join(" ")
+        };
+        let variables =
+            [("CPU_FREQ_REQ", "low"), ("TRES_PER_TASK", "cpu=2"), ("TIMELIMIT", "5"), ("NO_KILL", "")];
+        assert_eq!(name("", &variables), "slurm --cpu-freq low --tres-per-task cpu=2");
+        assert_eq!(name("--cpu-freq=high", &variables[..1]), "slurm --cpu-freq=high");
+        assert_eq!(name("-p big", &[("PARTITION", "small"), ("ACCOUNT", "lab")]), "slurm partition=big");
+    }
+
+    #[test]
     fn neither_the_spelling_nor_the_time_limit_changes_the_shape() {
         let name = |options: &str| Shape::requested(&shlex::split(options).unwrap()).words().join(" ");
         for options in [
             "-N 3 -p big",
             "-t10 -pbig -N3",
+            "-Q -k -H -vv -pbig -QN3",
             "--nodes=3 --time=1:00:00 --partition big -J x",
             "--mail-type END --no-kill -N3 -Alab --comment='a b' -p big",
         ] {

@@ -17,6 +17,9 @@ const SHELL_VARIABLE: &str = "SPLAY_SSH";
 /// How many names are looked up at a time. Each takes a process, and may wait for DNS.
 const CONCURRENT_LOOKUPS: usize = 16;
 
+/// Jump hosts that name each other would be looked up for ever.
+const MAX_JUMPS: u32 = 8;
+
 /// Reads `HOST,HOST` or `@FILE`. A host counts once, because the files of OAR and PBS repeat it for each core.
 pub fn parse(text: &str) -> Result<Vec<String>, String> {
     let mut names = match text.strip_prefix('@') {
@@ -94,6 +97,14 @@ impl Settings {
         Some((self.get("hostname")?, 0).to_socket_addrs().ok()?.map(|found| found.ip()))
     }
 
+    fn login(&self, host: &str) -> String {
+        let user = self.get("user").map_or_else(String::new, |user| format!("{user}@"));
+        match self.get("port") {
+            None | Some("22") => format!("{user}{host}"),
+            Some(port) => format!("{user}{host}:{port}"),
+        }
+    }
+
     /// Everything that decides which machine a login reaches. A gateway can choose the machine by the user's name.
     ///
     /// Returns `LOGIN`, or `LOGIN=LOGIN` with the host's name and then its address if a lookup has found one.
@@ -101,23 +112,39 @@ impl Settings {
         let host = self.get("hostname")?;
         let (mut route, mut address) = (String::new(), None);
         if let Some(jump) = self.get("proxyjump") {
-            route = format!("{}/", jump.replace(',', "/"));
+            route = jump_route(jump, MAX_JUMPS);
         } else if let Some(command) = self.get("proxycommand") {
             // The command can depend on the name, and can contain a secret.
             route = format!("{:08x}/", xxh3_64(format!("{name} {command}").as_bytes()) as u32);
         } else {
             address = self.addresses().and_then(Iterator::min).map(|address| address.to_string());
         }
-        let user = self.get("user").map_or_else(String::new, |user| format!("{user}@"));
-        let login = |host: &str| match self.get("port") {
-            None | Some("22") => format!("{route}{user}{host}"),
-            Some(port) => format!("{route}{user}{host}:{port}"),
-        };
+        let login = |host: &str| format!("{route}{}", self.login(host));
         Some(match address {
             Some(address) if address != host => format!("{}={}", login(host), login(&address)),
             _ => login(host),
         })
     }
+}
+
+/// Returns `LOGIN/` for each host in the value of `ProxyJump`. These are aliases too, and the first can have a jump host of its own.
+fn jump_route(jumps: &str, depth: u32) -> String {
+    let mut route = String::new();
+    for jump in jumps.split(',') {
+        // Only a URI can have a port.
+        let name = if jump.contains(':') {
+            format!("ssh://{}", jump.trim_start_matches("ssh://"))
+        } else {
+            jump.to_owned()
+        };
+        let settings = Settings::of(&name).unwrap_or(Settings(String::new()));
+        if let Some(further) = settings.get("proxyjump").filter(|_| route.is_empty() && depth > 0) {
+            route = jump_route(further, depth - 1);
+        }
+        route += &settings.login(settings.get("hostname").unwrap_or(jump));
+        route.push('/');
+    }
+    route
 }
 
 /// The IPv4 address to which ssh connects for this name.
