@@ -132,7 +132,7 @@ class Machines(Study):
     def test_raft_detached_through_a_partition_and_a_restart(self):
         # The name puts this test after the start of all clusters, whose writes would stall Raft's `fsync`.
         self.cluster.write("split.faults", SPLIT)
-        self.cluster.run(f"splay run failover.lua -n 5 --for 13s --faults split.faults {self.on} --detach")
+        self.cluster.run(f"splay run failover.lua -n 5 --for 13s --faults split.faults {self.on} --detach --keep 1h")
         self.assertFalse((self.cluster.study / "runs").exists())
         self.assertIn("checks held: `the register`", self.cluster.run("splay follow"))
         self.assertEqual([row["starts"] for row in self.summary("failover")["per_instance"]], [2, 2, 2, 1, 1])
@@ -164,7 +164,7 @@ class Machines(Study):
         self.cluster.write(
             "jobs.toml", 'app = "stay.lua"\nengine = "testbed"\nseeds = "1"\ninstances = 3\nfor = "5s"\n'
         )
-        for options in ["--results attached", "--detach && splay follow"]:
+        for options in ["--results attached", "--detach --keep 1h && splay follow"]:
             self.cluster.write("sweep", f"splay experiment run jobs.toml {self.on} {options}")
             self.cluster.start("sh sweep")
             wait_until(lambda: "".join(self.cluster.leftovers()).count(" jobd ") == 3, "the job")

@@ -89,8 +89,8 @@ class Kubernetes(common.Machines):
         self.cluster.write("nap.lua", 'require "splay.base" events.run(function() events.sleep(arg[1]:sub(3) + 0) end)')
         self.cluster.write("nap.toml", 'app = "nap.lua"\nengine = "run"\nseeds = "1"\narguments.s = [0, 0.1, 9999]\n')
         on = f"kubernetes:--pods 2 --image plain:1 --cpu 100m {options}"
-        output = self.cluster.run(f"splay experiment run nap.toml --on '{on}' --detach")
-        self.assertEqual("destroys the results" in output, "--volume" not in options, output)
+        keep = "" if "--volume" in options else "--keep 1h"
+        self.cluster.run(f"splay experiment run nap.toml --on '{on}' --detach {keep}")
         pod = self.cluster.run("kubectl get pods -o name | sed -n 1p").strip()
         count = f"kubectl exec {pod} -- sh -c 'ls $SPLAY_RESULTS/work/runs/experiments/nap/runs | wc -l'"
         wait_until(lambda: self.cluster.run(count).split()[-1] == "2", "two runs")

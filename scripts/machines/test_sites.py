@@ -174,8 +174,9 @@ class Sites(common.Study):
 
     def test_a_detached_run_names_a_file_that_was_left_behind(self):
         self.cluster.write("hidden.lua", 'io.open(".settings") io.open("state")')
+        self.cluster.write(".settings", "")
         self.cluster.run("splay run hidden.lua -n 1 --on ssh:node1 --detach")
-        self.assertIn("couldn't find `.settings`; --detach", self.cluster.run("splay follow"))
+        self.assertIn("--detach left out .settings", self.cluster.run("splay follow", status=16))
 
     def test_a_detached_sweep_is_checked_on_the_first_machine(self):
         self.cluster.write("read.lua", 'os.getenv("FANOUT") assert(io.open(arg[1]:sub(6)))')

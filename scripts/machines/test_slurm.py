@@ -52,7 +52,7 @@ class Slurm(common.Machines):
         self.assertIn(
             "nvalid partition", self.cluster.run("splay run stay.lua --on 'slurm:-p none' --detach", status=14)
         )
-        self.cluster.run("splay run stay.lua --on slurm:--begin=now+1hour --detach")
+        self.cluster.run("splay run stay.lua --on slurm:--begin=now+1hour --detach --keep 1h")
         self.cluster.run("kill -KILL $(pgrep --newest --full 'detached [s]upervise')")
         self.cluster.run("touch -d yesterday ~/.local/state/splay/results/detached-*/alive")
         self.cluster.start("env SQUEUE_STATES=RUNNING splay follow")

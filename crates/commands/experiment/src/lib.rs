@@ -70,6 +70,7 @@ mod warnings;
 #[cfg(test)]
 use splay_lualib as _;
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -307,10 +308,20 @@ fn run_missing(args: &RunMissingArgs, cli: &'static dyn CommandLine) -> Result<E
         let servers = if loaded.engines().contains(&Engine::Testbed) { Servers::All } else { Servers::None };
         let protocol = loaded.protocol(&args.file)?;
         let stored = protocol.iter().chain([&loaded]).map(|one| one.store.folder().to_owned()).collect();
-        let inputs = protocol.iter().chain([&loaded]).flat_map(Loaded::possible_inputs).collect();
+        let mut named = BTreeSet::new();
+        for one in protocol.iter().chain([&loaded]) {
+            one.read_modules()?;
+            named.extend(one.possible_inputs()?);
+        }
         let network = &args.options.network;
-        let command = Detached { target, network, servers, runs: &args.file.runs, stored };
-        return args.detach.start_with_inputs(&command, &inputs);
+        return args.detach.start(&Detached {
+            target,
+            network,
+            servers,
+            runs: &args.file.runs,
+            stored,
+            named,
+        });
     }
     let signals = Signals::listen()?;
     let mut sweep = Sweep::new(&args.options, &signals);

@@ -9,6 +9,7 @@ use splay_common::failure::Failure;
 use splay_common::program_files::{ProgramFiles, data_files_below, read_data, read_file};
 use splay_common::shipped;
 use splay_engines::input::traces;
+use splay_files::private;
 use splay_machines::Identity;
 use splay_model::script::{Script, split_rules};
 
@@ -27,7 +28,7 @@ use crate::selection::Selection;
 use crate::store::Store;
 use crate::task::Task;
 use crate::variant::Variant;
-use crate::{FileArgs, check};
+use crate::{FileArgs, check, reference};
 
 /// See the module.
 pub struct Loaded {
@@ -216,19 +217,29 @@ impl Loaded {
     }
 
     /// The user's programs and input files, and the arguments, any of which may name a file.
-    pub fn possible_inputs(&self) -> BTreeSet<PathBuf> {
-        let files = self.inputs.iter().filter_map(|input| input.file.as_ref());
+    pub fn possible_inputs(&self) -> Result<BTreeSet<PathBuf>, Failure> {
+        let files = self.inputs.iter().filter_map(|input| input.file.as_deref());
+        let files = files.chain(reference::files(&self.experiment.plots));
         let mut paths: BTreeSet<_> = files.map(|file| self.experiment.path.with_file_name(file)).collect();
+        paths.insert(self.experiment.path.clone());
         for app in self.experiment.apps() {
             paths.insert(app.to_owned());
-            paths.extend(self.experiment.metrics_file(app));
+            if let Some(metrics) = self.experiment.metrics_file(app) {
+                // This adds its modules to the snapshot.
+                ProgramFiles::load(&metrics)?;
+                paths.insert(metrics);
+            }
         }
         // A job's arguments can only name files in its sandbox.
         let arguments =
             self.planned.iter().filter(|run| run.engine != Engine::Testbed).flat_map(|run| &run.arguments);
-        paths.extend(arguments.filter_map(|argument| Some(PathBuf::from(argument.split_once('=')?.1))));
+        paths.extend(
+            arguments.map(|argument| {
+                PathBuf::from(argument.split_once('=').map_or(&**argument, |(_, value)| value))
+            }),
+        );
         paths.retain(|path| shipped::path_in_apps(path).is_none());
-        paths
+        Ok(paths)
     }
 
     /// The runs that are whole and up to date.
@@ -338,6 +349,10 @@ fn keep_input(
         let name = format!("{INPUTS}{}.{ending}", &hex::encode(Sha256::digest(content))[..16]);
         let copy = store.folder().join(&name);
         if !std::fs::read(&copy).is_ok_and(|kept| kept == content) {
+            // The originals may be readable only by their owner.
+            let folder = store.folder().join(INPUTS);
+            let made = std::fs::create_dir_all(store.folder()).and_then(|()| private::create_folder(&folder));
+            made.map_err(|source| Failure::Write { path: folder, source })?;
             store.write(&copy, content)?;
         }
         inputs.push(Input { name: name.clone(), file });

@@ -13,6 +13,7 @@ use splay_common::opened_files;
 use splay_common::program_files::read_file;
 use splay_files::staleness::ReadFiles;
 use splay_machines::OPENED_FILES;
+use splay_machines::detached::refuse_left_out;
 
 use crate::metrics::{self, Sample};
 use crate::row::{DEFINITIONS, RunRecord};
@@ -142,10 +143,15 @@ pub fn add<'a>(
     let output = command.arg("lua").arg(&runner).arg(file).arg(&input).output();
     let output = output.map_err(Failure::system("start a process"))?;
     let opened = opened_files::read(&folder.join(OPENED_FILES));
+    let left_out = opened
+        .iter()
+        .flat_map(|opened| &opened.files)
+        .try_for_each(|file| refuse_left_out(file.path.as_ref()));
     let read_files =
         opened.map(|opened| ReadFiles::collect(opened.files, &folder, file, &store.working_folder));
     // Made anew each time.
     let _ = std::fs::remove_dir_all(&folder);
+    left_out?;
     if !output.status.success() {
         let message = String::from_utf8_lossy(&output.stderr).trim().to_owned();
         return Err(Failure::Usage(format!("{}: {message}", file.display())));

@@ -1,5 +1,6 @@
 //! The options `--on` and `--network`.
 
+use std::ffi::OsString;
 use std::fmt;
 use std::str::FromStr;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -7,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use clap::Args;
 use ipnet::Ipv4Net;
 
+use crate::credentials::without_credentials;
 use crate::detached_plan::{self, Plan};
 use crate::identity::{AllocatedNodes, IN_NETWORK, Identity};
 use crate::providers::{Provider, Submitter};
@@ -40,6 +42,7 @@ fn subnet(text: &str) -> Result<Ipv4Net, &'static str> {
 /// kubectl's current context. So the text is resolved once, at its first use, and everything else follows from the result.
 #[derive(Debug, Clone)]
 pub struct Target {
+    /// As it was typed, with any credentials.
     text: String,
     requested: Provider,
     submitter: Submitter,
@@ -110,6 +113,15 @@ impl Target {
         identity
     }
 
+    /// The arguments of this process, without the credentials in its `--on`.
+    pub(crate) fn public_arguments(&self) -> Vec<OsString> {
+        let hide = |word: OsString| match word.to_str().and_then(|word| word.strip_suffix(&self.text)) {
+            Some(option) => format!("{option}{self}").into(),
+            None => word,
+        };
+        std::env::args_os().skip(1).map(hide).collect()
+    }
+
     /// Whether an identity has everything that this text spells out. That can be decided far from the cluster.
     pub fn describes(&self, identity: &str) -> bool {
         let known: Vec<&str> = identity.split(' ').collect();
@@ -133,9 +145,10 @@ impl FromStr for Target {
     }
 }
 
+/// Leaves out the credentials.
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+        f.write_str(&without_credentials(&self.text))
     }
 }
 

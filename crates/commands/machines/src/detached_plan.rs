@@ -2,12 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Once;
+use std::sync::{LazyLock, Once};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use splay_common::failure::Failure;
+use splay_files::paths::without_parents;
 
 use crate::identity::Identity;
 use crate::providers::Provider;
@@ -90,18 +93,76 @@ pub struct Input {
     pub hash: Option<u64>,
 }
 
+/// A file or folder that the user's working folder has, and its copy lacks.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct LeftOut {
+    pub path: OsString,
+    pub reason: Reason,
+}
+
+/// If several reasons apply, the last one counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Reason {
+    OwnerOnly,
+    Cache,
+    /// It's behind a link that leaves the working folder, or that leads to something hidden.
+    Link,
+    Store,
+    Testbed,
+    Hidden,
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Reason::OwnerOnly => "readable only by its owner",
+            Reason::Cache => "a cache",
+            Reason::Link => "a link to another place",
+            Reason::Store => "a store's data",
+            Reason::Testbed => "a testbed's data",
+            Reason::Hidden => "hidden",
+        })
+    }
+}
+
+/// Fails if this command is detached, and the user's machine has kept a file that a program asks for.
+pub fn refuse_left_out(path: &Path) -> Result<(), Failure> {
+    static LEFT_OUT: LazyLock<Vec<LeftOut>> =
+        LazyLock::new(|| Plan::own().map(|plan| plan.left_out).unwrap_or_default());
+    if LEFT_OUT.is_empty() || path.exists() {
+        return Ok(());
+    }
+    let working_folder = std::env::current_dir().map_err(Failure::system("find the working folder"))?;
+    let absolute = without_parents(&working_folder.join(path));
+    let Some(left) = LEFT_OUT.iter().find(|left| absolute.starts_with(working_folder.join(&left.path)))
+    else {
+        return Ok(());
+    };
+    let remedy = match left.reason {
+        Reason::Hidden => "give it a visible name",
+        _ => "name it with --file, or in the experiment's `file` or [arguments]",
+    };
+    Err(Failure::Usage(format!(
+        "the program uses {}, but --detach left out {} ({}); to send it, {remedy}",
+        absolute.strip_prefix(&working_folder).unwrap_or(path).display(),
+        left.path.display(),
+        left.reason
+    )))
+}
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Plan {
     pub id: String,
     pub arguments: Vec<OsString>,
     /// The results folder, relative to the working folder.
     pub runs: PathBuf,
-    /// How long the results wait for the user.
-    pub keep: Duration,
+    /// How long the results wait for the user. `None`: until they're fetched.
+    pub keep: Option<Duration>,
     /// What `--on` has meant on the user's machine.
     pub machines: Identity,
     pub reach: Reach,
     pub inputs: Vec<Input>,
+    pub left_out: Vec<LeftOut>,
     /// The names of the user's environment variables that the command doesn't inherit. Their values may be secret.
     pub unsent_variables: BTreeSet<String>,
 }

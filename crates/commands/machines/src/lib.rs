@@ -7,6 +7,7 @@
 
 pub mod agent;
 mod args;
+mod credentials;
 pub mod detached;
 mod detached_plan;
 mod identity;

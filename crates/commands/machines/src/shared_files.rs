@@ -64,6 +64,7 @@ impl SharedFiles {
     /// Sends a file or folder, if it exists and the machine lacks it. Returns whether its path belongs in the mirror.
     pub fn send(&mut self, machine: usize, name: &Path, send: &dyn Fn(Order)) -> Result<bool, Failure> {
         let (path, opened) = (self.absolute(name), self.working_folder.join(name));
+        crate::detached_plan::refuse_left_out(&opened)?;
         let stamp = Stamp::of(&path);
         // They differ if `..` follows a symbolic link.
         let is_shared = self.is_shared(&path) && stamp == Stamp::of(&opened);

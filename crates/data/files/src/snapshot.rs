@@ -292,6 +292,17 @@ pub fn restore_for_children(path: &Path, content: Content<'_>) -> io::Result<()>
     Ok(())
 }
 
+/// The files that the command has read so far, by absolute path.
+pub fn fixed_files() -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    for entry in Store::shared().map(Store::entries).unwrap_or_default() {
+        if let Kind::Copied(Stamp::File { .. }) | Kind::Watched(_) = entry.kind {
+            paths.push(entry.path);
+        }
+    }
+    paths
+}
+
 /// What it meant for the runs that a file changed after the command had first read it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Change {

@@ -2,31 +2,25 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use splay_model::quantity::size_text;
 
 use crate::detached_plan::names::WORK;
-
-/// A larger working folder is more likely a home directory than a study.
-const MAX_BYTES: u64 = 256 << 20;
 
 fn create<W: Write>(output: W) -> tar::Builder<GzEncoder<W>> {
     tar::Builder::new(GzEncoder::new(output, Compression::fast()))
 }
 
-/// Packs the working folder. Of the results in `runs`, it takes only the folders in `stored`.
-pub fn pack_inputs(runs: &Path, stored: &[PathBuf], path: &Path) -> io::Result<()> {
-    let (mut paths, mut bytes) = (Vec::new(), 0);
-    list(Path::new("."), &Path::new(".").join(runs), &mut paths, &mut bytes)?;
+/// Packs these parts of the working folder, and the folders of results in `stored`.
+pub fn pack_inputs(paths: &[PathBuf], stored: &[PathBuf], path: &Path) -> io::Result<()> {
     let mut archive = create(File::create(path)?);
+    archive.append_dir(WORK, ".")?;
     for path in paths {
-        let added = archive.append_path_with_name(&path, Path::new(WORK).join(&path));
+        let added = archive.append_path_with_name(path, Path::new(WORK).join(path));
         added.map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
     }
     archive.follow_symlinks(false);
@@ -34,41 +28,6 @@ pub fn pack_inputs(runs: &Path, stored: &[PathBuf], path: &Path) -> io::Result<(
         archive.append_dir_all(Path::new(WORK).join(folder), folder)?;
     }
     archive.into_inner()?.finish().map(drop)
-}
-
-/// Leaves out hidden files, which may be keys, and caches such as Cargo's `target`.
-fn list(folder: &Path, runs: &Path, paths: &mut Vec<PathBuf>, bytes: &mut u64) -> io::Result<()> {
-    paths.push(folder.to_owned());
-    for entry in fs::read_dir(folder)? {
-        let (name, path) = entry.map(|entry| (entry.file_name(), entry.path()))?;
-        if name.as_bytes().starts_with(b".") || path == runs || path.join("CACHEDIR.TAG").exists() {
-            continue;
-        }
-        if path.is_dir() {
-            let target = path.canonicalize()?;
-            if folder
-                .ancestors()
-                .filter_map(|above| above.canonicalize().ok())
-                .any(|above| above.starts_with(&target))
-            {
-                return Err(io::Error::other(format!(
-                    "the link {} leads to a folder that contains it",
-                    path.display()
-                )));
-            }
-            list(&path, runs, paths, bytes)?;
-        } else if path.is_file() {
-            *bytes += path.metadata()?.len();
-            if *bytes > MAX_BYTES {
-                let (limit, path) = (size_text(MAX_BYTES), path.display());
-                return Err(io::Error::other(format!(
-                    "it exceeds {limit} at {path}; run the command in a folder of its own"
-                )));
-            }
-            paths.push(path);
-        }
-    }
-    Ok(())
 }
 
 pub fn pack_results(runs: &Path, output: impl Write) -> io::Result<()> {
@@ -123,14 +82,6 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     use super::*;
-
-    #[test]
-    fn a_loop_of_links_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        symlink(".", folder.path().join("again")).unwrap();
-        let error = list(folder.path(), Path::new("runs"), &mut Vec::new(), &mut 0).unwrap_err();
-        assert!(error.to_string().contains("again leads to a folder that contains it"), "{error}");
-    }
 
     #[test]
     fn results_follow_the_links_of_the_user_and_name_a_newer_file() {

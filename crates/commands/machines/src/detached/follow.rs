@@ -32,7 +32,7 @@ Ctrl-C leaves it running. Once it has finished, `splay follow` saves its results
 have gone without --detach, and deletes them from the machines.
 
 Exit status: the detached command's status; 2 no such command, 14 the machine can't be reached, the
-command has died, or its results have expired.";
+command has died, or --keep has expired.";
 
 /// Watch a detached run or sweep, and fetch its results.
 #[derive(Debug, Args)]
@@ -181,7 +181,7 @@ fn collect(shell: &mut Shell, ticket: &Ticket, watch: &mut Watch<'_>, stops: boo
     fetch(shell, ticket)?;
     if ending != Ending::Silent {
         fs::remove_file(&ticket.path)?;
-        // A pod may end before it answers. Otherwise, a folder that stays expires.
+        // A pod may end before it answers.
         let _ =
             shell.ask(&format!("cd /; rm -rf {}; answer", shell_line(std::slice::from_ref(&ticket.folder))));
     }

@@ -10,6 +10,7 @@ use std::{fs, io};
 use rustix::fs::{Access, access, statvfs};
 use splay_common::xdg;
 use splay_drivers::system::file_system::FileSystem;
+use splay_files::private;
 use splay_model::quantity::size_text;
 
 use crate::detached_plan::names::{BIN, SPLAY};
@@ -44,7 +45,7 @@ pub fn create(plan: &Plan, programs: &Programs<'_>) -> io::Result<Home> {
         ))),
         Err(why) => {
             let folder = cache_of(programs)?.join(format!("detached-{}", plan.id));
-            fs::create_dir(&folder)?;
+            private::create_folder(&folder)?;
             let risk = format!(
                 "{why}, so the results are in {}, where a reboot or a clean-up can destroy them; XDG_STATE_HOME there can name a durable folder",
                 folder.display()
@@ -57,7 +58,8 @@ pub fn create(plan: &Plan, programs: &Programs<'_>) -> io::Result<Home> {
 fn create_in_state(id: &str) -> Result<PathBuf, String> {
     let state = xdg::state_folder().filter(|path| path.is_absolute()).ok_or("there's no home folder")?;
     let folder = folder_in_state(&state, id);
-    fs::create_dir_all(&folder).map_err(|error| format!("{} can't be written: {error}", state.display()))?;
+    private::create_folder(&folder)
+        .map_err(|error| format!("{} can't be written: {error}", state.display()))?;
     let free = statvfs(&folder).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
     if free < MIN_FREE_BYTES {
         let _ = fs::remove_dir(&folder);

@@ -10,6 +10,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
 use splay_common::failure::Failure;
+use splay_files::paths::without_parents;
+use splay_files::snapshot;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::detached_plan::{self, Input, Plan};
@@ -22,8 +24,25 @@ fn is_copied(path: &Path) -> bool {
 }
 
 /// Whether this command is detached, and so can't tell if the user's machine has the file.
-pub fn is_left_behind(path: &Path) -> bool {
-    detached_plan::folder().is_some() && !is_copied(path)
+pub fn is_outside_copy(path: &Path) -> bool {
+    let leaves = path.components().any(|part| !matches!(part, Component::Normal(_) | Component::CurDir));
+    detached_plan::folder().is_some() && leaves
+}
+
+/// The files and folders that the command names or has read, as far as they're in the working folder, and relative to it.
+pub fn needed(named: &BTreeSet<PathBuf>, working_folder: &Path) -> BTreeSet<PathBuf> {
+    let mut needed = BTreeSet::new();
+    for path in named.iter().chain(&snapshot::fixed_files()) {
+        let absolute = without_parents(&working_folder.join(path));
+        // An argument such as `folder=.` mustn't send everything.
+        if let Ok(relative) = absolute.strip_prefix(working_folder)
+            && relative.file_name().is_some()
+            && absolute.exists()
+        {
+            needed.insert(relative.to_owned());
+        }
+    }
+    needed
 }
 
 /// Refuses the paths on the command line that the copy of the working folder won't have.

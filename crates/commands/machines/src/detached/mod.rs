@@ -1,15 +1,15 @@
 //! `--detach`: moves a whole command, with its controller, to the first of its machines.
 //!
-//! `start` copies the working folder there. The `supervisor` runs the same command line in that copy, keeps its output, and removes
-//! everything after a time. `follow` shows the output and fetches the results. The first machine has none of the user's keys, so
-//! it reaches the other machines through `peers`. Under Slurm it uses srun instead, and the supervisor stays on the login node,
-//! while a batch job runs the command.
+//! `start` copies the working folder there. The `supervisor` runs the same command line in that copy, and keeps its output.
+//! `follow` shows the output, fetches the results and removes them. The first machine has none of the user's keys, so it reaches
+//! the other machines through `peers`. Under Slurm it uses srun instead, and a batch job runs the command.
 
 mod archive;
 mod fetch;
 mod follow;
 mod home;
 mod inputs;
+mod selection;
 mod start;
 mod supervisor;
 mod ticket;
@@ -22,17 +22,18 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use splay_common::failure::Failure;
 
+pub use crate::detached_plan::refuse_left_out;
 use crate::detached_plan::{Plan, Reach, folder, names};
 use crate::providers::{peers, report_ready};
 pub use follow::{FollowArgs, follow};
-pub use inputs::{is_left_behind, unsent_variables};
+pub use inputs::{is_outside_copy, unsent_variables};
 pub use start::{DetachArgs, Detached};
 pub(crate) use supervisor::launch;
 
 /// Serve a command with --detach.
 #[derive(Debug, Subcommand)]
 pub enum Role {
-    /// Run the command or wait for its batch job, then keep its results for a time.
+    /// Run the command or wait for its batch job, then apply --keep.
     Supervise,
     /// Run the command.
     Execute,

@@ -9,11 +9,12 @@ use clap::Args;
 use splay_common::failure::{Failure, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_common::temporary::TemporaryFolder;
+use splay_files::paths::plain;
 use splay_model::quantity::{duration, duration_text};
 
 use super::ticket::Ticket;
-use super::{archive, follow, inputs};
-use crate::detached_plan::{self, CHECK_VARIABLE, Launch, Plan, Reach, names};
+use super::{archive, follow, inputs, selection};
+use crate::detached_plan::{self, CHECK_VARIABLE, Launch, LeftOut, Plan, Reach, Reason, names};
 use crate::machines::{MachineEvent, Machines, Servers};
 use crate::messages::{FilePart, Order, Report};
 use crate::providers::peers::{Credentials, Peer};
@@ -21,17 +22,21 @@ use crate::providers::{Provider, batch, kubernetes};
 use crate::splayds::ask_all;
 use crate::{NetworkArgs, Target, TestbedMachine, TestbedMachines};
 
+/// The note on what was left out names at most this many paths.
+const NAMED_PATHS: usize = 10;
+
 #[derive(Debug, Args)]
 pub struct DetachArgs {
     /// Keep running on the machines after this command exits; `splay follow` fetches the results.
     ///
-    /// The working folder, without its hidden files, is copied to the first machine.
+    /// The working folder is copied to the first machine, without the files that may be secret.
     #[arg(long, requires = "on", help_heading = "Machines", hide_short_help = true)]
     detach: bool,
-    /// Delete a detached command's results from the machines this long after it finishes.
-    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "72h", requires = "detach")]
+    /// Delete a detached command's results from the machines this long after it finishes, even if you haven't
+    /// fetched them.
+    #[arg(long, value_name = "TIME", value_parser = duration, requires = "detach")]
     #[arg(help_heading = "Machines", hide_short_help = true)]
-    keep: Duration,
+    keep: Option<Duration>,
 }
 
 /// A command to detach.
@@ -42,6 +47,8 @@ pub struct Detached<'a> {
     pub runs: &'a Path,
     /// The folders in `runs` that the command continues.
     pub stored: Vec<PathBuf>,
+    /// The words that may name files or folders. What the command has read through its snapshot needn't be among them.
+    pub named: BTreeSet<PathBuf>,
 }
 
 impl DetachArgs {
@@ -52,15 +59,6 @@ impl DetachArgs {
     }
 
     pub fn start(&self, command: &Detached<'_>) -> Result<ExitCode, Failure> {
-        self.start_with_inputs(command, &BTreeSet::new())
-    }
-
-    /// `possible_inputs` are the words that may name files, beyond those on the command line.
-    pub fn start_with_inputs(
-        &self,
-        command: &Detached<'_>,
-        possible_inputs: &BTreeSet<PathBuf>,
-    ) -> Result<ExitCode, Failure> {
         if let Some(folder) = detached_plan::folder() {
             let plan = Plan::read(&folder).map_err(|source| Failure::Read { path: folder, source })?;
             return inputs::compare(&plan.inputs).map(|()| ExitCode::SUCCESS);
@@ -68,7 +66,7 @@ impl DetachArgs {
         inputs::check_paths(command.runs)?;
         let interrupt = Interrupt::listen(|| {})?;
         let is_interrupted = &|| interrupt.is_requested();
-        let ticket = self.hand_over(command, possible_inputs, is_interrupted)?;
+        let ticket = self.hand_over(command, is_interrupted)?;
         // A batch job can be queued for hours.
         if ticket.batch_job.is_none()
             && let Some(status) = follow::await_start(&ticket, is_interrupted)?
@@ -76,11 +74,11 @@ impl DetachArgs {
             return Ok(status);
         }
         let Ticket { id, machine, .. } = ticket;
-        let keep = match self.keep.as_secs() {
-            seconds @ 1.. if seconds % 3600 == 0 => format!("{}h", seconds / 3600),
-            _ => duration_text(self.keep),
+        let keep = match self.keep {
+            Some(keep) => format!("for {} after the command finishes", duration_text(keep)),
+            None => "until you fetch them".to_owned(),
         };
-        print_status(&format!("detached; {machine} keeps the results for {keep} after the command finishes"));
+        print_status(&format!("detached; {machine} keeps the results {keep}"));
         print_status(&format!("to watch it and fetch the results: splay follow {id}"));
         Ok(ExitCode::SUCCESS)
     }
@@ -89,17 +87,16 @@ impl DetachArgs {
     fn hand_over(
         &self,
         command: &Detached<'_>,
-        possible_inputs: &BTreeSet<PathBuf>,
         is_interrupted: &dyn Fn() -> bool,
     ) -> Result<Ticket, Failure> {
+        let working_folder = std::env::current_dir().map_err(Failure::system("find the working folder"))?;
         let temporary = TemporaryFolder::create("detach")?;
         let packed = temporary.path().join(names::INPUTS);
-        let inputs = inputs::describe_all(possible_inputs);
-        archive::pack_inputs(command.runs, &command.stored, &packed)
+        let inputs = inputs::describe_all(&command.named);
+        let left_out = pack(command, &working_folder, &packed)
             .map_err(|error| Failure::Usage(format!("--detach: can't copy the working folder: {error}")))?;
         let id = format!("{:08x}", rand::random::<u32>());
         let path = Ticket::folder()?.join(&id);
-        let working_folder = std::env::current_dir().map_err(Failure::system("find the working folder"))?;
 
         let (mut machines, all) = connect(command, (&id, self.keep), is_interrupted)?;
         FilePart::send_all(&packed, names::INPUTS.as_ref(), |part| machines.send(0, Order::File(part)))
@@ -115,12 +112,13 @@ impl DetachArgs {
         };
         let plan = Box::new(Plan {
             id: id.clone(),
-            arguments: std::env::args_os().skip(1).collect(),
+            arguments: command.target.public_arguments(),
             runs: command.runs.to_owned(),
             keep: self.keep,
             machines: command.target.identity(&NetworkArgs::default()),
             reach,
             inputs,
+            left_out,
             unsent_variables,
         });
         let (folder, batch_job) = launch(&mut machines, plan.clone())?;
@@ -147,6 +145,28 @@ impl DetachArgs {
     }
 }
 
+/// Packs the working folder, and says what may be secret and stays here.
+fn pack(command: &Detached<'_>, working_folder: &Path, packed: &Path) -> std::io::Result<Vec<LeftOut>> {
+    let needed = inputs::needed(&command.named, working_folder);
+    let selection = selection::select(working_folder, plain(command.runs), &needed)?;
+    archive::pack_inputs(&selection.sent, &command.stored, packed)?;
+    let mut names = Vec::new();
+    for LeftOut { path, reason } in &selection.left_out {
+        // Nearly every folder has some of these.
+        if !matches!(reason, Reason::Hidden | Reason::Cache) {
+            names.push(format!("{} ({reason})", path.display()));
+        }
+    }
+    if names.len() > NAMED_PATHS {
+        let others = names.split_off(NAMED_PATHS).len();
+        names.push(format!("and {others} more"));
+    }
+    if !names.is_empty() {
+        print_status(&format!("note: --detach leaves out {}", names.join(", ")));
+    }
+    Ok(selection.left_out)
+}
+
 /// Returns the command's folder on the first machine, and its job under Slurm.
 fn launch(machines: &mut Machines, plan: Box<Plan>) -> Result<(String, Option<batch::BatchJob>), Failure> {
     let machine = machines.name(0).to_owned();
@@ -164,7 +184,7 @@ fn launch(machines: &mut Machines, plan: Box<Plan>) -> Result<(String, Option<ba
             }
             Some((0, MachineEvent::Report(Report::Detached(Launch::Rejected { errors })))) => {
                 return Err(Failure::Usage(format!(
-                    "--detach copies only the visible files in the working folder, and the command fails in the copy on {machine}:\n  {}",
+                    "--detach: the command fails in the copy of the working folder on {machine}:\n  {}",
                     errors.trim_end().replace('\n', "\n  ")
                 )));
             }
@@ -176,7 +196,7 @@ fn launch(machines: &mut Machines, plan: Box<Plan>) -> Result<(String, Option<ba
 
 fn connect(
     command: &Detached<'_>,
-    (id, keep): (&str, Duration),
+    (id, keep): (&str, Option<Duration>),
     is_interrupted: &dyn Fn() -> bool,
 ) -> Result<(Machines, Vec<TestbedMachine>), Failure> {
     let Detached { target, network, servers, .. } = *command;
@@ -187,14 +207,15 @@ fn connect(
             return Ok((Machines::connect(&login_node, servers, is_interrupted)?, Vec::new()));
         }
         Provider::Kubernetes(pods) => {
+            if pods.volume.is_none() && keep.is_none() {
+                return Err(Failure::Usage(
+                    "--detach: a pod can't wait for you for ever; add `--volume CLAIM` to --on, which keeps the results on a \
+                     PersistentVolumeClaim, or set a limit such as `--keep 72h`"
+                        .to_owned(),
+                ));
+            }
             let folder = detached_plan::folder_in_state(kubernetes::STATE_HOME.as_ref(), id);
             pods.holds = Some((folder.display().to_string(), keep));
-            if pods.volume.is_none() {
-                print_status(
-                    "warning: deleting the first pod or draining its node destroys the results; to keep them on a \
-                     PersistentVolumeClaim, add `--volume CLAIM` to --on",
-                );
-            }
         }
         _ => {}
     }

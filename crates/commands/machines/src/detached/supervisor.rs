@@ -1,4 +1,4 @@
-//! Runs a detached command on the first machine, and removes its folder when the user has had time to fetch the results.
+//! Runs a detached command on the first machine, and removes its folder if `--keep` expires.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -71,9 +71,11 @@ fn check_and_start(folder: &Path, plan: &Plan, risk: Option<String>) -> io::Resu
         fs::write(folder.join(BATCH_JOB), serde_json::to_vec(&job)?)?;
         batch_job = Some(job);
     }
-    start_daemon(
-        logout::surviving(&splay).args(["detached", "supervise"]).env(VARIABLE, folder).stdin(Stdio::null()),
-    )?;
+    // A batch job only needs a supervisor for `--keep`.
+    if batch_job.is_none() || plan.keep.is_some() {
+        let mut supervisor = logout::surviving(&splay);
+        start_daemon(supervisor.args(["detached", "supervise"]).env(VARIABLE, folder).stdin(Stdio::null()))?;
+    }
     Ok(Launch::Started { folder: folder.to_string_lossy().into_owned(), batch_job, risk })
 }
 
@@ -108,9 +110,10 @@ pub fn supervise(folder: &Path, plan: &Plan) -> io::Result<()> {
 
 /// Removes the results after `--keep`, unless `splay follow` does so first.
 fn expire(folder: &Path, plan: &Plan) -> io::Result<()> {
+    let Some(keep) = plan.keep else { return Ok(()) };
     let ended = Instant::now();
     while folder.join(PLAN).exists() {
-        if ended.elapsed() >= plan.keep {
+        if ended.elapsed() >= keep {
             // Renaming needs no free space. Without the marker, the user just has to delete the ticket.
             let _ = fs::rename(folder.join(ALIVE), expiry_marker(folder, &plan.id));
             return fs::remove_dir_all(folder);

@@ -9,6 +9,7 @@ use crate::providers::kubernetes::ResultsVolume;
 use serde::{Deserialize, Serialize};
 use splay_common::failure::Failure;
 use splay_common::xdg;
+use splay_files::private;
 
 #[derive(Serialize, Deserialize)]
 pub struct Ticket {
@@ -19,7 +20,7 @@ pub struct Ticket {
     pub path: PathBuf,
     pub words: Vec<String>,
     pub machine: String,
-    /// The command that starts a shell there.
+    /// The command that starts a shell there. It may contain credentials.
     pub login: Vec<String>,
     pub folder: String,
     /// The results folder on this machine.
@@ -42,13 +43,14 @@ impl Ticket {
             return Err(Failure::Usage("detached commands need a home folder, or XDG_STATE_HOME".to_owned()));
         };
         let path = state.join("splay/detached");
-        fs::create_dir_all(&path).map_err(|source| Failure::Write { path: path.clone(), source })?;
+        let made = private::create_folder(&path).and_then(|()| private::restrict(&path));
+        made.map_err(|source| Failure::Write { path: path.clone(), source })?;
         Ok(path)
     }
 
     pub fn save(&self) -> Result<(), Failure> {
         let json = serde_json::to_vec_pretty(self).map_err(io::Error::from);
-        json.and_then(|json| fs::write(&self.path, json))
+        json.and_then(|json| private::write(&self.path, &json))
             .map_err(|source| Failure::Write { path: self.path.clone(), source })
     }
 

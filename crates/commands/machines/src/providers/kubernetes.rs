@@ -13,8 +13,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use splay_common::failure::{Failure, print_status};
 use splay_common::temporary::TemporaryFolder;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Allocation, Host, Lease, detached, output_of, words_of};
+use crate::credentials::without_login;
 use crate::identity::Identity;
 
 const DEFAULT_IMAGE: &str = "debian:stable-slim";
@@ -25,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The command of a pod. It waits for the agent's shell, until no copy has made progress for 15 minutes. Then it waits for the end
 /// of that shell, and of the processes of a detached command. If they have left results behind, they were killed, so it takes
-/// over the supervisor's last jobs: it records a status, and keeps the results until they're fetched or expire.
+/// over the supervisor's last jobs: it records a status, and waits for the user. With `--keep`, it then deletes the results.
 const KEEPER: &str = r#"trap 'exit ${SPLAY_DELETED:-0}' TERM; waited=0
 has_results() { [ -n "$SPLAY_RESULTS" ] && [ -e "$SPLAY_RESULTS/plan.json" ]; }
 until [ -s /tmp/splay-processes ] || has_results || [ $waited -ge 900 ]; do
@@ -46,8 +48,11 @@ if [ ! -e status ]; then
   fi >>errors
   printf 14 1<>status.reserved && mv status.reserved status
 fi
-while has_results && [ $(($(date +%s) - $(stat -c %Y status))) -lt $SPLAY_KEEP ]; do sleep 1; done
-cd /; rm -rf "$SPLAY_RESULTS"; exit 0"#;
+while has_results && [ $(($(date +%s) - $(stat -c %Y status))) -lt $SPLAY_WAIT ]; do sleep 1; done
+cd /; [ $SPLAY_EXPIRES = 0 ] || rm -rf "$SPLAY_RESULTS"; exit 0"#;
+
+/// How long a pod stays after the command if the results are on a volume. Later, `splay follow` has to start another pod.
+const VOLUME_WAIT: Duration = Duration::from_secs(3600);
 
 /// Where the first pod of a detached command mounts the volume for the results.
 pub const STATE_HOME: &str = "/var/lib/splay-results";
@@ -81,8 +86,10 @@ pub struct Pods {
     overrides: Value,
     /// The PersistentVolumeClaim for a detached command's results.
     pub volume: Option<String>,
-    /// For a detached command: the folder below [`STATE_HOME`] in which the first pod holds the results, and for how long.
-    pub holds: Option<(String, Duration)>,
+    /// For a detached command: the folder below [`STATE_HOME`] in which the first pod holds the results, and `--keep`.
+    pub holds: Option<(String, Option<Duration>)>,
+    /// Whether the volume can only be mounted on one node at a time.
+    is_volume_on_one_node: bool,
     context: Option<String>,
     namespace: Option<String>,
     /// Overrides the context's cluster.
@@ -139,6 +146,7 @@ impl Pods {
             overrides: json!({}),
             volume: None,
             holds: None,
+            is_volume_on_one_node: true,
             context: None,
             namespace: None,
             cluster: None,
@@ -194,8 +202,17 @@ impl Pods {
             let server = cluster.and_then(|cluster| cluster["cluster"]["server"].as_str());
             pods.server = Some(server.unwrap_or(wanted).to_owned());
         }
+        pods.is_volume_on_one_node = !pods.is_volume_shared();
         let name = pods.words().join(" ");
         (pods, Identity { resolved: Some(name.clone()), ..Identity::named(name) })
+    }
+
+    /// False too if the user may not read the claim: keeping its pods on one node works with any volume.
+    fn is_volume_shared(&self) -> bool {
+        let Some(claim) = &self.volume else { return false };
+        let modes =
+            output_of(&mut self.kubectl(&["get", "pvc", claim, "--output=jsonpath={.spec.accessModes}"]));
+        modes.is_ok_and(|modes| modes.contains("ReadWriteMany"))
     }
 
     /// Null if there's no configuration, as inside a pod.
@@ -229,7 +246,7 @@ impl Pods {
             ("memory", Some(self.memory.clone())),
             ("image", Some(self.image.clone()).filter(|image| image != DEFAULT_IMAGE)),
             ("overrides", is_patched.then(|| self.overrides.to_string())),
-            ("server", self.server.clone()),
+            ("server", self.server.as_deref().map(without_login)),
         ];
         let facts = facts.into_iter().filter_map(|(name, value)| Some(format!("{name}={}", value?)));
         std::iter::once("kubernetes".to_owned()).chain(facts).collect()
@@ -239,7 +256,9 @@ impl Pods {
         let id = format!("splay-{:08x}", rand::random::<u32>());
         let jobs: Vec<String> = (1..=self.count).map(|number| format!("{id}-{number}")).collect();
         let selector = format!("--selector=splay-allocation={id}");
-        let release = words_of(&self.kubectl(&["delete", "jobs,pods", "--timeout=20s", &selector]));
+        // The user's kuberc can make kubectl ask first. Without an answer, it deletes nothing and reports success.
+        let delete = ["delete", "jobs,pods", "--interactive=false", "--timeout=20s", &selector];
+        let release = words_of(&self.kubectl(&delete));
         let mut allocation = Allocation { lease: Some(lease(&release)?), release, ..Allocation::default() };
         allocation.volume = self.results_volume(&id, &jobs[0]);
         self.create(&id, &jobs)?;
@@ -317,12 +336,15 @@ impl Pods {
         if let Some((folder, keep)) = self.holds.as_ref().filter(|_| is_first) {
             job["spec"]["backoffLimit"] = MAX_RESTARTS.into();
             self.add_results(&mut job["spec"]["template"]["spec"], folder, *keep);
+            if let Some(claim) = self.volume.as_ref().filter(|_| self.is_volume_on_one_node) {
+                join_users_of(claim, &mut job["spec"]["template"]);
+            }
         }
         job
     }
 
     /// Makes a pod hold the results of a command. This follows `--overrides`, which would replace whole lists.
-    fn add_results(&self, pod: &mut Value, folder: &str, keep: Duration) {
+    fn add_results(&self, pod: &mut Value, folder: &str, keep: Option<Duration>) {
         pod["restartPolicy"] = "OnFailure".into();
         let volume = match &self.volume {
             Some(claim) => {
@@ -345,7 +367,8 @@ impl Pods {
             ("SPLAY_RESULTS", folder.to_owned()),
             // The exit status when the pod is deleted. The Job only replaces a pod that has failed.
             ("SPLAY_DELETED", u8::from(self.volume.is_some()).to_string()),
-            ("SPLAY_KEEP", keep.as_secs().to_string()),
+            ("SPLAY_WAIT", keep.unwrap_or(VOLUME_WAIT).as_secs().to_string()),
+            ("SPLAY_EXPIRES", u8::from(keep.is_some()).to_string()),
         ];
         append(&mut own["env"], variables.map(|(name, value)| json!({ "name": name, "value": value })));
         let pod_name = json!({ "fieldRef": { "fieldPath": "metadata.name" } });
@@ -361,8 +384,9 @@ impl Pods {
 
     fn results_volume(&self, id: &str, first_job: &str) -> Option<ResultsVolume> {
         let (folder, _) = self.holds.clone()?;
-        // The user is about to fetch the results, so they mustn't expire now. The Job's deadline still ends the pod.
-        let holder = Pods { holds: Some((folder, Duration::from_secs(i32::MAX as u64))), ..self.clone() };
+        // The user is about to fetch the results, so the pod has to wait, however old they are. The Job's deadline still ends it.
+        let forever = Duration::from_secs(i32::MAX as u64);
+        let holder = Pods { holds: Some((folder, Some(forever))), ..self.clone() };
         Some(ResultsVolume {
             claim: self.volume.clone()?,
             job: holder.job(id, first_job, true),
@@ -468,6 +492,20 @@ impl Pods {
     }
 }
 
+/// Puts a pod on the node where other detached commands have mounted this claim, if there are any. On another node, it would wait
+/// for them to finish.
+fn join_users_of(claim: &str, template: &mut Value) {
+    // A claim's name can be too long for a label.
+    let label = format!("{:016x}", xxh3_64(claim.as_bytes()));
+    let term = json!({
+        "labelSelector": { "matchLabels": { "splay-volume": label } },
+        "topologyKey": "kubernetes.io/hostname",
+    });
+    template["metadata"]["labels"]["splay-volume"] = label.into();
+    let affinity = &mut template["spec"]["affinity"]["podAffinity"];
+    append(&mut affinity["requiredDuringSchedulingIgnoredDuringExecution"], [term]);
+}
+
 /// Starts the process that runs `release` when its input ends.
 fn lease(release: &[String]) -> Result<Lease, Failure> {
     let mut command = detached("sh", None);
@@ -551,13 +589,14 @@ mod tests {
     fn only_the_first_pod_holds_results_even_if_a_patch_has_its_own_volumes() {
         let words = ["--volume=claim", "--overrides", r#"{"spec":{"volumes":[{"name":"data"}]}}"#];
         let mut pods = Pods::parse(words.map(str::to_owned).to_vec()).unwrap();
-        pods.holds = Some(("a".to_owned(), Duration::from_secs(9)));
+        pods.holds = Some(("a".to_owned(), None));
         let [first, other] =
             [true, false].map(|is_first| pods.job("b", "c", is_first)["spec"]["template"]["spec"].take());
         assert_eq!([&first["restartPolicy"], &other["restartPolicy"]], ["OnFailure", "Never"]);
         assert_eq!(first["volumes"][0], other["volumes"][0]);
         assert_eq!(first["volumes"][1]["persistentVolumeClaim"]["claimName"], "claim");
         assert!(other["volumes"][1].is_null() && other["containers"][0]["volumeMounts"].is_null());
+        assert!(first["affinity"]["podAffinity"].is_object() && other["affinity"].is_null());
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use splay_common::program_files::{folder_of, module_files};
-use splay_machines::detached::is_left_behind;
+use splay_machines::detached::{is_outside_copy, refuse_left_out};
 use splay_protocol::api::Submit;
 use splay_protocol::job_reports::ReportKind;
 
@@ -39,9 +39,13 @@ impl FileUses {
         };
         let files = self.missing_files.iter().filter(is_input).map(PathBuf::from);
         let modules = self.missing_modules.iter().flat_map(|module| module_files(module));
-        let paths = files.chain(modules.map(|file| folder_of(app).join(file)));
-        let names =
-            listed(paths.filter(|path| path.is_file()).map(|path| path.display().to_string()).collect())?;
+        let paths: Vec<PathBuf> = files.chain(modules.map(|file| folder_of(app).join(file))).collect();
+        if let Some(left_out) = paths.iter().find_map(|path| refuse_left_out(path).err()) {
+            return Some(left_out.to_string());
+        }
+        let names = listed(
+            paths.iter().filter(|path| path.is_file()).map(|path| path.display().to_string()).collect(),
+        )?;
         Some(format!(
             "the instances couldn't find {names}; other machines have only the files that --file sends (`file` in an \
              experiment), named from the program's folder"
@@ -50,11 +54,9 @@ impl FileUses {
 
     /// Describes the missing files that a local run may or may not have found.
     pub fn left_behind(&self) -> Option<String> {
-        let names = self.missing_files.difference(&self.left).filter(|name| is_left_behind(name.as_ref()));
+        let names = self.missing_files.difference(&self.left).filter(|name| is_outside_copy(name.as_ref()));
         let names = listed(names.cloned().collect())?;
-        Some(format!(
-            "the instances couldn't find {names}; --detach copies only the visible files in the working folder"
-        ))
+        Some(format!("the instances couldn't find {names}; --detach copies only the working folder"))
     }
 
     pub fn unfetched(&self) -> Option<String> {

@@ -68,6 +68,7 @@ fn execute_on(target: &Target, command: &RunCommand, mut task: RunTask) -> Resul
             servers: Servers::All,
             runs,
             stored: Vec::new(),
+            named: command.files.iter().cloned().collect(),
         });
     }
     let interrupt = Interrupt::listen(|| {})?;
