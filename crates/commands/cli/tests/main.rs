@@ -68,6 +68,7 @@ mod released_runs;
 mod repl;
 mod run;
 mod run_messages;
+mod safety;
 mod same_results;
 mod sandbox;
 mod saturation;
