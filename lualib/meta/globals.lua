@@ -69,7 +69,7 @@ job.env = nil
 --- a key-value store. On a testbed, a job has to request one.
 ---
 --- ```lua not run: not available in a manually created job
---- job.etcd  --> "http://127.0.0.1:40321"
+--- job.etcd  --> "http://run:5f1c...@127.0.0.1:40321"
 --- ```
 ---@type string?
 job.etcd = nil

@@ -40,7 +40,8 @@ local M = {}
 ---
 --- `messages.send(messages.me(), "push", 42, { a = 1 })`
 ---
---- Errors: raises an error if a value can't be sent, or if the message exceeds 65,507 bytes.
+--- Errors: raises an error if a value can't be sent, or if the message exceeds 65,491 bytes, or
+--- 65,507 in a simulation or with `--public`.
 ---@param node splay.messages.Node|splay.Node
 ---@param kind string the name of the receiver's handler: up to 31 letters, digits and `_`
 ---@param ... any the arguments to pass to the handler

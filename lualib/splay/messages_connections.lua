@@ -243,6 +243,22 @@ local function accept(self)
   end
 end
 
+-- Like `socket.bind`, but a private run keeps other programs from connecting.
+local function listen(ip, port)
+  local server, reason = socket.tcp()
+  if not server then return nil, reason end
+  server:setoption("reuseaddr", true)
+  local ok
+  ok, reason = server:bind(ip, port)
+  if ok then
+    core.keep_to_members(server)
+    ok, reason = server:listen(BACKLOG)
+  end
+  if ok then return server end
+  server:close()
+  return nil, reason
+end
+
 --- Starts to accept connections on the instance's port.
 ---
 --- `local connections = require "splay.messages_connections"(function() end)`
@@ -251,7 +267,7 @@ end
 ---@return string? reason
 return function(link_to)
   local me = core.me()
-  local server, reason = socket.bind(me.ip:find ":" and "::" or "0.0.0.0", me.port, BACKLOG)
+  local server, reason = listen(me.ip:find ":" and "::" or "0.0.0.0", me.port)
   if not server then
     return nil, ("cannot accept links on port %d: %s"):format(me.port, reason)
   end

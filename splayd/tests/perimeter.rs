@@ -208,9 +208,12 @@ async fn outsiders_do_not_keep_members_out_of_a_private_job() {
     let (_, client) = receive(&udp);
     udp.send_to(b"d4:calll5:printe4:type4:call3:key1:ke", client).unwrap();
     let connect = || TcpStream::connect(("127.0.0.1", port)).unwrap();
-    let mut silent: Vec<TcpStream> = (0..600).map(|_| connect()).collect();
-    silent[0].set_read_timeout(Some(STEP_TIMEOUT)).unwrap();
-    assert_eq!(silent[0].read(&mut [0]).unwrap(), 0, "the oldest connection makes room");
+    // The kernel hands over silent connections after a second, and those of the same moment in any order.
+    let mut oldest = connect();
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    let _silent: Vec<TcpStream> = (0..600).map(|_| connect()).collect();
+    oldest.set_read_timeout(Some(STEP_TIMEOUT)).unwrap();
+    assert_eq!(oldest.read(&mut [0]).unwrap(), 0, "the oldest connection makes room");
     tcp.accept().unwrap().0.write_all(b"go\n").unwrap();
     assert_eq!(machine.lines("again ", 1).await, ["secret"]);
     udp.set_nonblocking(true).unwrap();

@@ -85,13 +85,17 @@ pub struct Submission {
     /// Don't share the job's machines with other jobs.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub exclusive: bool,
-    /// Allow only the job's own instances to reach it. Defaults to the controller's `private_jobs` setting.
-    /// The job's own `private` field has the effective value.
+    /// Allow only the job's own instances to reach it. Defaults to true; false makes the job public.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub private: Option<bool>,
 }
 
 impl Submission {
+    /// Whether a new job is private. A stored job has its own field, because earlier releases had another default.
+    pub fn is_private(&self) -> bool {
+        self.private != Some(false)
+    }
+
     pub fn add_groups(&mut self, groups: &Groups) {
         self.environment.extend(groups.environment());
         self.emulation.group_cores.extend(groups.cores());

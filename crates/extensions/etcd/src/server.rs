@@ -73,11 +73,12 @@ pub struct Running {
     failure: Arc<Mutex<Option<DiskError>>>,
 }
 
-/// Starts the server on threads of its own. Without `disk` nothing is stored.
+/// Starts the server on threads of its own. Without `disk` nothing is stored. See [`ClientLimits`] for `authorization`.
 pub fn start(
     listeners: Vec<TcpListener>,
     service: Service,
     disk: Option<Disk>,
+    authorization: Option<String>,
     threads: usize,
 ) -> Result<Running, ServerError> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -90,7 +91,7 @@ pub fn start(
     let is_loopback = listeners
         .iter()
         .all(|listener| listener.local_addr().is_ok_and(|address| address.ip().is_loopback()));
-    let limits = ClientLimits { is_loopback, ..ClientLimits::default() };
+    let limits = ClientLimits { authorization, is_loopback, ..ClientLimits::default() };
     let (site, log) = match disk {
         None => (Site::new(service, limits), None),
         Some(disk) => {

@@ -43,7 +43,7 @@ pub struct SocketId(pub u32);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Owner(pub u32);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Transport {
     Tcp,
     Udp,
@@ -54,6 +54,9 @@ pub enum Family {
     V4,
     V6,
 }
+
+/// The largest datagram that leaves room for a proof, which those between a private run's or job's instances need.
+pub const MAX_PRIVATE_DATAGRAM_BYTES: usize = 65_491;
 
 /// Address of a peer that has none, as on a Unix socket.
 pub const UNNAMED: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
@@ -307,6 +310,20 @@ pub trait Driver {
     fn warnings(&self) -> Vec<&'static str> {
         Vec::new()
     }
+
+    /// Whether the instances belong to a run or a job that keeps outsiders out.
+    fn is_private(&self) -> bool {
+        false
+    }
+
+    /// Whether a private run or job has dropped an outsider's connection or datagram.
+    fn has_ignored_outsiders(&self) -> bool {
+        false
+    }
+
+    /// Declares that a socket carries remote calls or messages, which even a local run only accepts from its own instances. Call it
+    /// before binding a UDP socket, or before a TCP socket listens.
+    fn keep_to_members(&mut self, _socket: SocketId) {}
 
     /// Marks an owner's processor as busy until a time. In virtual time its sockets become ready no sooner.
     /// On a real network, a socket in mode [`WatchMode::Readable`] is reported only once meanwhile.

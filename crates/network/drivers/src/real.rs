@@ -3,14 +3,20 @@
 //! beyond its [`Owner`] number.
 
 mod backlog;
+mod boundary;
+mod datagrams;
 mod gate;
 mod guard;
+mod local_run;
+mod membership;
 mod options;
 mod overflows;
 pub mod perimeter;
 mod poll;
 mod refusals;
 mod resolver;
+mod sockets;
+mod streams;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -19,11 +25,9 @@ use std::net::{Shutdown, SocketAddr};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustc_hash::FxHashMap;
-use rustix::event::epoll;
 use rustix::io::Errno;
 use rustix::net::{
     self, AddressFamily, RecvFlags, SendFlags, SocketAddrAny, SocketAddrUnix, SocketFlags, SocketType,
@@ -35,34 +39,19 @@ use crate::driver::{
     Driver, Family, OptionName, Owner, Query, Readiness, SocketId, SocketOption, Transport, UNNAMED, Wake,
     WatchMode,
 };
-use crate::real::perimeter::Perimeter;
+use boundary::Admission;
 use gate::Gate;
 use guard::Guard;
+use membership::Membership;
 use resolver::Resolver;
+use sockets::{Parts, Socket};
 
+pub use boundary::Boundary;
 pub use poll::Waker;
 pub use resolver::{NameService, UNKNOWN_HOST, look_up, set_name_service};
 
 /// Bytes taken from the kernel's generator at once; keys of messages take 8 or 16 of them.
 const RANDOM_POOL_BYTES: usize = 512;
-
-struct Socket {
-    descriptor: OwnedFd,
-    owner: Owner,
-    family: Family,
-    watch: Option<WatchMode>,
-    /// On a testbed, each socket that an instance opens has one.
-    guard: Option<Box<Guard>>,
-    /// `None`: no datagram has been read from it.
-    overflows: Option<overflows::Overflows>,
-}
-
-impl Socket {
-    /// Descriptor that the worker's epoll watches.
-    fn watched(&self) -> BorrowedFd<'_> {
-        self.guard.as_deref().and_then(Guard::gate).map_or(self.descriptor.as_fd(), Gate::descriptor)
-    }
-}
 
 /// The driver of a worker that runs programs on this machine's network and clock.
 pub struct RealDriver {
@@ -76,7 +65,7 @@ pub struct RealDriver {
     paused: FxHashMap<Owner, Duration>,
     /// Sockets of busy owners that the kernel does not report meanwhile.
     silenced: Vec<(Duration, u32)>,
-    perimeter: Option<Arc<Perimeter>>,
+    admission: Option<Admission>,
     backlogs: BTreeMap<SocketId, backlog::Backlog>,
     backlog_bytes: usize,
     drops: Drops,
@@ -96,16 +85,16 @@ impl RealDriver {
             random_used: RANDOM_POOL_BYTES,
             paused: FxHashMap::default(),
             silenced: Vec::new(),
-            perimeter: None,
+            admission: None,
             backlogs: BTreeMap::new(),
             backlog_bytes: 0,
             drops: Drops::default(),
         })
     }
 
-    /// Keeps all sockets within the perimeter of a job.
-    pub fn within(self, perimeter: Option<Arc<Perimeter>>) -> RealDriver {
-        RealDriver { perimeter, ..self }
+    /// Keeps all sockets within the boundary of a job or a run.
+    pub fn within(self, boundary: Option<Boundary>) -> RealDriver {
+        RealDriver { admission: boundary.map(Admission::new), ..self }
     }
 
     /// Returns a handle with which any OS thread makes this driver's `poll` report [`Wake::External`].
@@ -116,77 +105,6 @@ impl RealDriver {
     /// Open sockets of all owners.
     pub fn socket_count(&self) -> usize {
         self.sockets.len()
-    }
-
-    fn socket(&self, socket: SocketId) -> io::Result<&Socket> {
-        self.sockets.get(socket.0 as usize).ok_or_else(|| Errno::BADF.into())
-    }
-
-    fn fd(&self, socket: SocketId) -> io::Result<BorrowedFd<'_>> {
-        Ok(self.socket(socket)?.descriptor.as_fd())
-    }
-
-    #[inline]
-    fn guarded(&mut self, socket: SocketId) -> io::Result<(BorrowedFd<'_>, Option<&mut Guard>)> {
-        let entry = self.sockets.get_mut(socket.0 as usize).ok_or(Errno::BADF)?;
-        Ok((entry.descriptor.as_fd(), entry.guard.as_deref_mut()))
-    }
-
-    /// If a guard has interrupted its work on a flood, reports the socket again in the next poll.
-    fn postpone<T>(&self, socket: SocketId, result: io::Result<T>) -> io::Result<T> {
-        if !result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::Interrupted) {
-            return result;
-        }
-        let entry = self.socket(socket)?;
-        if entry.watch == Some(WatchMode::Edge) {
-            self.poller.register(entry.watched(), socket.0, poll::flags(WatchMode::Edge), true)?;
-        }
-        Err(Errno::AGAIN.into())
-    }
-
-    /// Watches the sockets of owners again that are no longer busy.
-    fn unpause(&mut self) -> io::Result<()> {
-        let now = self.start.elapsed();
-        self.paused.retain(|_, until| *until > now);
-        for (until, key) in std::mem::take(&mut self.silenced) {
-            match self.sockets.get(key as usize) {
-                Some(entry) if until <= now && entry.watch == Some(WatchMode::Readable) => {
-                    self.poller.register(entry.watched(), key, epoll::EventFlags::IN, true)?;
-                }
-                Some(_) if until > now => self.silenced.push((until, key)),
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// Stops watching those sockets of busy owners that the kernel would report again and again.
-    fn silence(&mut self, wakes: &[Wake]) -> io::Result<()> {
-        for wake in wakes {
-            let Wake::Socket { owner, socket: SocketId(key), .. } = wake else { continue };
-            let (Some(&until), Some(entry)) = (self.paused.get(owner), self.sockets.get(*key as usize))
-            else {
-                continue;
-            };
-            if entry.watch == Some(WatchMode::Readable) {
-                let none = epoll::EventFlags::empty();
-                self.poller.register(entry.watched(), *key, none, true)?;
-                self.silenced.push((until, *key));
-            }
-        }
-        Ok(())
-    }
-
-    fn insert(&mut self, descriptor: OwnedFd, owner: Owner, family: Family) -> SocketId {
-        let key = self.sockets.insert(Socket {
-            descriptor,
-            owner,
-            family,
-            watch: None,
-            guard: None,
-            overflows: None,
-        });
-        SocketId(u32::try_from(key).expect("descriptors are 31-bit numbers, so are their slots"))
     }
 }
 
@@ -310,48 +228,70 @@ impl Driver for RealDriver {
         };
         let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
         let descriptor = retry(|| net::socket_with(domain, kind_of(transport), flags, None))?;
-        let guard = |perimeter| Box::new(Guard::new(perimeter, descriptor.as_fd(), transport, family));
-        let guard = self.perimeter.clone().map(guard);
         let socket = self.insert(descriptor, owner, family);
-        self.sockets[socket.0 as usize].guard = guard;
+        if let Some(Admission { boundary, .. }) = &self.admission {
+            let entry = &mut self.sockets[socket.0 as usize];
+            entry.membership = Membership::new(boundary, transport);
+            if let Boundary::Job(perimeter) = boundary {
+                let guard = Guard::new(perimeter.clone(), entry.descriptor.as_fd(), transport, family);
+                entry.guard = Some(Box::new(guard));
+            }
+        }
         Ok(socket)
+    }
+
+    fn is_private(&self) -> bool {
+        self.admission.as_ref().is_some_and(|admission| admission.boundary.is_private())
+    }
+
+    fn has_ignored_outsiders(&self) -> bool {
+        self.admission.as_ref().is_some_and(|admission| admission.has_ignored_outsiders)
+    }
+
+    fn keep_to_members(&mut self, socket: SocketId) {
+        if let Ok(Parts { member: Some((membership, _)), .. }) = self.parts(socket) {
+            membership.is_for_members = true;
+        }
     }
 
     fn bind(&mut self, socket: SocketId, address: SocketAddr) -> io::Result<()> {
         self.take_over_backlog(socket, address.port());
-        match self.guarded(socket)? {
-            (fd, Some(guard)) => guard.bind(fd, address),
-            (fd, None) => retry(|| net::bind(fd, &address)),
+        let Parts { fd, guard, member } = self.parts(socket)?;
+        let bind = |address| match guard {
+            Some(guard) => guard.bind(fd, address),
+            None => retry(|| net::bind(fd, &address)),
+        };
+        match member {
+            Some((membership, admission)) => membership.bind(&admission.boundary, fd, address, bind),
+            None => bind(address),
         }
     }
 
     fn listen(&mut self, socket: SocketId, backlog: u32) -> io::Result<()> {
-        let (fd, guard) = self.guarded(socket)?;
         let backlog = i32::try_from(backlog).unwrap_or(i32::MAX);
-        retry(|| net::listen(fd, backlog))?;
-        if let Some(guard) = guard
-            && guard.add_gate(fd)?
-            && let Some(mode) = self.sockets[socket.0 as usize].watch.take()
-        {
-            self.watch(socket, mode)?;
+        let Parts { fd, member, .. } = self.parts(socket)?;
+        match member {
+            Some((membership, admission)) => membership.listen(&admission.boundary, fd, backlog),
+            None => retry(|| net::listen(fd, backlog)),
         }
-        Ok(())
     }
 
     fn connect(&mut self, socket: SocketId, address: SocketAddr) -> io::Result<()> {
         if self.socket(socket)?.family != family_of(&address) {
             return Err(Errno::AFNOSUPPORT.into());
         }
-        let (fd, guard) = self.guarded(socket)?;
-        let connect = || match net::connect(fd, &address) {
+        let Parts { fd, guard, member } = self.parts(socket)?;
+        if let Some(guard) = guard {
+            guard.bind_before_use(fd)?;
+        }
+        let result = match net::connect(fd, &address) {
             // Linux reports the failure of the previous attempt once more.
             Err(Errno::CONNABORTED) => net::connect(fd, &address),
             result => result,
         };
-        let result = match guard {
-            Some(guard) => guard.connect(fd, address, connect)?,
-            None => connect(),
-        };
+        if let Some((membership, admission)) = member {
+            membership.note_connect(&admission.boundary, fd, address, result)?;
+        }
         match result {
             Ok(()) => Ok(()),
             // An interrupted connect continues in the kernel, like one in progress.
@@ -361,10 +301,17 @@ impl Driver for RealDriver {
     }
 
     fn connect_result(&mut self, socket: SocketId) -> io::Result<()> {
-        let (fd, guard) = self.guarded(socket)?;
+        let Parts { fd, member, .. } = self.parts(socket)?;
         net::sockopt::socket_error(fd)??;
         match net::getpeername(fd) {
-            Ok(_) => guard.map_or(Ok(()), |guard| guard.send_proof(fd)),
+            Ok(_) => {
+                if let Some((membership, admission)) = member
+                    && membership.owes_proof()
+                {
+                    admission.connected.push(socket);
+                }
+                Ok(())
+            }
             Err(Errno::NOTCONN) => {
                 // The attempt may have failed between the two calls.
                 net::sockopt::socket_error(fd)??;
@@ -375,15 +322,18 @@ impl Driver for RealDriver {
     }
 
     fn disconnect(&mut self, socket: SocketId) -> io::Result<()> {
-        let (fd, guard) = self.guarded(socket)?;
-        guard.into_iter().for_each(Guard::forget_peer);
+        let Parts { fd, member, .. } = self.parts(socket)?;
+        if let Some(datagrams) = member.and_then(|(membership, _)| membership.datagrams()) {
+            datagrams.peer = None;
+        }
         retry(|| net::connect_unspec(fd))
     }
 
     fn accept(&mut self, socket: SocketId) -> io::Result<(SocketId, SocketAddr)> {
         let &Socket { owner, family, .. } = self.socket(socket)?;
-        let (fd, guard) = self.guarded(socket)?;
-        let accepted = guard.and_then(Guard::gate_mut).map_or_else(|| accept(fd), |gate| gate.accept(fd));
+        let Parts { fd, member, .. } = self.parts(socket)?;
+        let gate = member.and_then(|(membership, admission)| Some((membership.gate_mut()?, admission)));
+        let accepted = gate.map_or_else(|| accept(fd), |(gate, admission)| gate.accept(admission, fd));
         let (descriptor, address) = self.postpone(socket, accepted)?;
         Ok((self.insert(descriptor, owner, family), address))
     }
@@ -425,28 +375,34 @@ impl Driver for RealDriver {
 
     #[inline]
     fn send(&mut self, socket: SocketId, data: &[u8]) -> io::Result<usize> {
-        match self.guarded(socket)? {
-            (fd, Some(guard)) => guard.send(fd, data),
-            (fd, None) => retry(|| net::send(fd, data, SendFlags::NOSIGNAL)),
+        let Parts { fd, member, .. } = self.parts(socket)?;
+        match member {
+            Some((membership, admission)) => membership.send(admission, fd, data),
+            None => retry(|| net::send(fd, data, SendFlags::NOSIGNAL)),
         }
     }
 
     #[inline]
     fn recv(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<usize> {
-        let (fd, guard) = self.guarded(socket)?;
-        match guard {
-            Some(guard) if guard.filters_datagrams() => return Ok(self.recv_from(socket, buffer)?.0),
-            Some(guard) => guard.send_proof(fd)?,
-            None => {}
+        let Parts { fd, member, .. } = self.parts(socket)?;
+        if let Some((membership, _)) = member {
+            if membership.datagrams().is_some() {
+                return Ok(self.recv_from(socket, buffer)?.0);
+            }
+            membership.send_proof(fd)?;
         }
         retry(|| net::recv(fd, &mut *buffer, RecvFlags::empty()).map(|(length, _)| length))
     }
 
     #[inline]
     fn send_to(&mut self, socket: SocketId, data: &[u8], address: SocketAddr) -> io::Result<usize> {
-        match self.guarded(socket)? {
-            (fd, Some(guard)) => guard.send_to(fd, data, address),
-            (fd, None) => retry(|| net::sendto(fd, data, SendFlags::NOSIGNAL, &address)),
+        let Parts { fd, guard, member } = self.parts(socket)?;
+        if let Some(guard) = guard {
+            guard.bind_before_use(fd)?;
+        }
+        match member {
+            Some((membership, admission)) => membership.send_to(admission, fd, data, address),
+            None => retry(|| net::sendto(fd, data, SendFlags::NOSIGNAL, &address)),
         }
     }
 
@@ -463,15 +419,13 @@ impl Driver for RealDriver {
         std::mem::take(&mut self.drops)
     }
 
-    fn warnings(&self) -> Vec<&'static str> {
-        self.perimeter.iter().filter_map(|perimeter| perimeter.warning()).collect()
-    }
-
     #[inline]
     fn recv_from(&mut self, socket: SocketId, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
-        let (fd, guard) = self.guarded(socket)?;
-        if let Some(guard) = guard.filter(|guard| guard.filters_datagrams()) {
-            let received = guard.receive_admitted(fd, buffer, RecvFlags::empty());
+        let Parts { fd, member, .. } = self.parts(socket)?;
+        if let Some((membership, admission)) = member
+            && let Some(datagrams) = membership.datagrams()
+        {
+            let received = datagrams.receive(admission, fd, buffer, RecvFlags::empty());
             return self
                 .postpone(socket, received)
                 .inspect(|(length, _)| self.note_received(socket, *length));
@@ -491,16 +445,18 @@ impl Driver for RealDriver {
             Shutdown::Write => net::Shutdown::Write,
             Shutdown::Both => net::Shutdown::Both,
         };
+        self.send_owed_proof(socket);
         net::shutdown(self.fd(socket)?, how).map_err(Into::into)
     }
 
     fn close(&mut self, socket: SocketId) {
         self.count_overflows(socket);
+        self.send_owed_proof(socket);
         if let Some(backlog) = self.backlogs.get_mut(&socket) {
             backlog.is_closed = true;
             let entry = &mut self.sockets[socket.0 as usize];
             (entry.watch, entry.overflows) = (None, None);
-            return self.poller.unregister(entry.watched());
+            return self.poller.unregister(entry.descriptor.as_fd());
         }
         // Closing the only descriptor of a socket also takes it out of the epoll set.
         self.sockets.try_remove(socket.0 as usize);
@@ -542,15 +498,15 @@ impl Driver for RealDriver {
     }
 
     fn readiness(&mut self, socket: SocketId) -> io::Result<Readiness> {
-        let Some(mut ready) = poll::readiness(self.socket(socket)?.watched())? else {
+        let Some(mut ready) = poll::readiness(self.fd(socket)?)? else {
             return Ok(Readiness { readable: true, writable: true });
         };
-        if let (fd, Some(guard)) = self.guarded(socket)? {
+        if let Parts { fd, member: Some((membership, admission)), .. } = self.parts(socket)? {
             if ready.writable {
-                guard.send_proof(fd)?;
+                membership.send_proof(fd)?;
             }
-            if ready.readable {
-                let found = guard.find_admitted(fd);
+            if ready.readable || membership.gate().and_then(Gate::descriptor).is_some() {
+                let found = membership.find_admitted(admission, fd);
                 let found = self.postpone(socket, found);
                 ready.readable = !found.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
             }
@@ -564,7 +520,7 @@ impl Driver for RealDriver {
         if entry.watch == Some(mode) {
             return Ok(());
         }
-        self.poller.register(entry.watched(), socket.0, poll::flags(mode), entry.watch.is_some())?;
+        entry.register(&self.poller, socket.0, poll::flags(mode), entry.watch.is_some())?;
         entry.watch = Some(mode);
         Ok(())
     }
@@ -584,6 +540,9 @@ impl Driver for RealDriver {
     fn poll(&mut self, until: Option<Duration>, wakes: &mut Vec<Wake>) -> io::Result<()> {
         if !self.paused.is_empty() || !self.silenced.is_empty() {
             self.unpause()?;
+        }
+        while let Some(socket) = self.admission.as_mut().and_then(|admission| admission.connected.pop()) {
+            self.send_owed_proof(socket);
         }
         let before = wakes.len();
         let mut timeout = until.map(|until| until.saturating_sub(self.start.elapsed()));

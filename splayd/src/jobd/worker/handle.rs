@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded, unbounded};
-use splay_drivers::real::Waker;
+use splay_drivers::real::{Boundary, Waker};
 use splay_protocol::session::LiveNodes;
 use splay_runtime::host::WorkerConfig;
 use splay_runtime::worker::{self, NewWorker, SpawnedWorker, WorkerActivity};
@@ -101,7 +101,7 @@ pub fn start(
     let delivering_flag = is_delivering.clone();
     let slice = Duration::from_millis(context.setup.limits.slice_milliseconds.into());
     let (config, traffic) = (WorkerConfig { slice: Some(slice) }, context.traffic.clone());
-    let perimeter = Some(context.perimeter.clone());
+    let boundary = Some(Boundary::Job(context.perimeter.clone()));
     let body = move |worker: NewWorker| {
         let _end = end;
         let reports =
@@ -145,7 +145,7 @@ pub fn start(
         }
     };
     let SpawnedWorker { waker, activity, kernel_id } =
-        worker::spawn(format!("worker-{}", index + 1), config, traffic, perimeter, body)?;
+        worker::spawn(format!("worker-{}", index + 1), config, traffic, boundary, body)?;
     Ok(WorkerHandle {
         orders,
         waker,

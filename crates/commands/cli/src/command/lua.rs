@@ -77,7 +77,7 @@ pub fn execute(args: LuaArgs) -> Result<ExitCode, Failure> {
             _ => program(&args.code, script.as_deref())?,
         };
         let banner = "Lua 5.1 (LuaJIT); Tab completes, Ctrl-D exits";
-        return repl::open(Arc::new(program), words.collect(), None, !args.no_jit, banner);
+        return repl::open(Arc::new(program), words.collect(), None, None, !args.no_jit, banner);
     }
     let program = program(&args.code, script.as_deref())?;
     let sources = ProgramSources::of(&program);

@@ -10,6 +10,7 @@ use clap::{Args, ValueHint};
 use crossbeam_channel::{Receiver, Sender};
 use splay_common::failure::{Failure, STATUS_BROKEN};
 use splay_common::shipped;
+use splay_drivers::real::Boundary;
 use splay_engines::input::inline_code::prepend_code;
 use splay_engines::prompt::{self, Session, SessionEvent};
 use splay_engines::run::engine::{Engine, EngineConfig, EvaluationStopper, Prompts};
@@ -55,6 +56,9 @@ pub struct ReplArgs {
     /// An application to run first. Its threads keep running while the prompt is open.
     #[arg(value_name = "APP.lua", value_hint = ValueHint::FilePath, value_parser = shipped::program())]
     app: Option<PathBuf>,
+    /// Let other programs and machines call the instance and send it messages.
+    #[arg(long)]
+    public: bool,
     /// Arguments to pass to the application in `arg`.
     #[arg(last = true, value_name = "ARGS")]
     arguments: Vec<String>,
@@ -83,7 +87,8 @@ pub fn execute(args: ReplArgs) -> Result<ExitCode, Failure> {
         job.me().ip,
         job.me().port
     );
-    open(program, args.arguments, Some(job), true, &banner)
+    let boundary = (!args.public).then(Boundary::of_local_run);
+    open(program, args.arguments, Some(job), boundary, true, &banner)
 }
 
 /// Runs a program in an instance that stays alive without threads, and opens a prompt there.
@@ -91,10 +96,11 @@ pub fn open(
     program: Arc<Program>,
     arguments: Vec<String>,
     job: Option<Job>,
+    boundary: Option<Boundary>,
     jit: bool,
     banner: &str,
 ) -> Result<ExitCode, Failure> {
-    let (session, events) = Local::start(program, arguments, job, jit)?;
+    let (session, events) = Local::start(program, arguments, job, boundary, jit)?;
     prompt::run_prompt(Arc::new(session), events, banner)
 }
 
@@ -128,6 +134,7 @@ impl Local {
         program: Arc<Program>,
         arguments: Vec<String>,
         job: Option<Job>,
+        boundary: Option<Boundary>,
         jit: bool,
     ) -> Result<(Local, Receiver<SessionEvent>), Failure> {
         let (events, received_events) = crossbeam_channel::bounded(prompt::EVENT_QUEUE_LENGTH);
@@ -147,6 +154,7 @@ impl Local {
             trace_calls: false,
             keep: true,
             traffic: None,
+            boundary,
         };
         let configure = move |_, _| InstanceConfig {
             program: program.clone(),

@@ -149,6 +149,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         topology_of_latency: None,
         topology_places: submission.topology_places,
         queues: submission.emulation.queues().into(),
+        public: !submission.is_private(),
     };
     let submitter = Submitter::Submit(Box::new(task.clone()));
     let mut spec = TestbedSpec::new(common, Testbed { machines: String::new(), real, submitter });

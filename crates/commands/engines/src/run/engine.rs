@@ -13,7 +13,7 @@ use std::time::Duration;
 use crossbeam_channel::{Receiver, Sender};
 use splay_common::failure::Failure;
 use splay_drivers::emulation::JobTraffic;
-use splay_drivers::real::Waker;
+use splay_drivers::real::{Boundary, Waker};
 use splay_model::{Job, NodeLists};
 use splay_runtime::host::{InstanceConfig, InstanceNumber, Report, WorkerConfig};
 use splay_runtime::vm::Interrupter;
@@ -41,6 +41,8 @@ pub struct EngineConfig {
     pub trace_calls: bool,
     /// Emulated network between the instances.
     pub traffic: Option<Arc<JobTraffic>>,
+    /// `None`: anyone can reach the instances.
+    pub boundary: Option<Boundary>,
 }
 
 /// Configures an instance from its job and the number of its earlier starts.
@@ -81,6 +83,7 @@ impl Engine {
             let report_sink = report_sink.clone();
             let config = config.clone();
             let (worker_config, traffic) = (config.worker.clone(), config.traffic.clone());
+            let boundary = config.boundary.clone();
             let body = move |worker: NewWorker| {
                 let targets = config.scenario.as_ref().map(|run| run.targets.clone());
                 let mut worker = worker.report_to(reports_to(report_sink.clone(), targets));
@@ -106,7 +109,8 @@ impl Engine {
                 report_sink(DispatcherInput::WorkerDone { outcome });
             };
             let name = format!("worker-{}", index + 1);
-            let spawned = worker::spawn(name, worker_config, traffic, None, body).map_err(Failure::Worker)?;
+            let spawned =
+                worker::spawn(name, worker_config, traffic, boundary, body).map_err(Failure::Worker)?;
             Ok(Handle { commands, waker: spawned.waker, interrupter, activity: spawned.activity })
         };
         let workers = (0..config.workers).map(start).collect::<Result<_, Failure>>()?;

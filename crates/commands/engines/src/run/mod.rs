@@ -17,6 +17,7 @@ use std::sync::Arc;
 use splay_common::failure::Failure;
 use splay_common::interrupt;
 use splay_drivers::emulation::{EmulatedNetwork, JobTraffic};
+use splay_drivers::real::Boundary;
 use splay_drivers::system::{clock, host, refused_writes, stalls};
 use splay_model::host::HOSTS_FILE;
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
@@ -102,6 +103,7 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
         keep: false,
         trace_calls: task.trace.is_some(),
         traffic,
+        boundary: (!spec.engine.real.public).then(Boundary::of_local_run),
     };
     let configure = configuration(spec.clone(), program, results)?;
     watch_for_stalls()?;

@@ -91,6 +91,12 @@ options!(
         #[serde(rename = "emulated_queues", with = "queues")]
         #[serde(default = "queues::default", skip_serializing_if = "queues::is_default")]
         pub queues: QueueOptions,
+        /// Let other programs and machines call the instances and send them messages.
+        ///
+        /// Otherwise, only the run's own instances can, and servers listen on loopback unless they name an address.
+        #[arg(long, help_heading = "Network", hide_short_help = true)]
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub public: bool,
     }
 );
 

@@ -72,6 +72,7 @@ const LOCAL: Samples = &[
     &["--slice=off", "--slice=500ms"],
     &["--latency=5ms"],
     &["--topology-places=ordered", "--topology-places=shuffled"],
+    &["--public"],
 ];
 
 fn parse<A: Args + FromArgMatches>(words: &[String]) -> Result<A, Failure> {

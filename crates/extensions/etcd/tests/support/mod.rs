@@ -23,7 +23,7 @@ pub fn ours() -> Ours {
     let address = listener.local_addr().unwrap().to_string();
     let url = format!("http://{address}");
     let member = Member::new("default", vec![url.clone()], vec![url]);
-    let running = server::start(vec![listener], Service::new(member, server::now()), None, 2).unwrap();
+    let running = server::start(vec![listener], Service::new(member, server::now()), None, None, 2).unwrap();
     Ours { address, _running: running }
 }
 

@@ -119,7 +119,7 @@ pub fn execute(args: EtcdArgs) -> Result<ExitCode, Failure> {
     };
     let cores = || std::thread::available_parallelism().map_or(1, usize::from);
     let threads = args.threads.map_or_else(cores, usize::from);
-    let mut running = server::start(listeners, service, disk, threads)?;
+    let mut running = server::start(listeners, service, disk, None, threads)?;
     print_status("Ctrl-C ends it");
     let mut out = io::stdout().lock();
     writeln!(out, "{}", urls.join(" ")).and_then(|()| out.flush()).map_err(Failure::Output)?;

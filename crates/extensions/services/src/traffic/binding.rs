@@ -297,6 +297,14 @@ fn drop_translated_host(cx: &Ctx, options: &mut Options) {
     }
 }
 
+/// Makes a private run's server listen on loopback in place of a wildcard, as the driver would.
+fn keep_to_loopback(cx: &Ctx, options: &mut Options) {
+    let is_wildcard = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+    if !options.client && options.host.as_deref().is_none_or(is_wildcard) && cx.driver().is_private() {
+        options.host = Some(if options.family == Family::V6 { "::1" } else { "127.0.0.1" }.to_owned());
+    }
+}
+
 /// Captures the hooks in the table at `index` for the workers.
 fn hooks(stack: Stack, options: &Options) -> Result<Option<LuaHooks>, String> {
     if stack.kind(2) != LuaType::Table {
@@ -381,6 +389,7 @@ native! {
             return refuse(&text);
         }
         drop_translated_host(cx, &mut options);
+        keep_to_loopback(cx, &mut options);
         options.allowance = account.allowance(cx);
         let hooks = match hooks(stack, &options) {
             Ok(hooks) => hooks,

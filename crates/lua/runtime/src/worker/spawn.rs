@@ -7,8 +7,7 @@ use std::thread;
 
 use splay_drivers::driver::Driver;
 use splay_drivers::emulation::{EmulatedDriver, JobTraffic};
-use splay_drivers::real::perimeter::Perimeter;
-use splay_drivers::real::{RealDriver, Waker};
+use splay_drivers::real::{Boundary, RealDriver, Waker};
 
 use super::{Worker, WorkerActivity};
 use crate::host::{Report, WorkerConfig};
@@ -38,19 +37,19 @@ impl NewWorker {
 }
 
 /// Starts an OS thread that opens a driver and calls `run`. `traffic` limits and delays the traffic of the
-/// instances, and `perimeter` is that of their job on a testbed. Returns when the driver is open; the error is
+/// instances, and `boundary` is that of their job or private run. Returns when the driver is open; the error is
 /// that of the thread or of the driver.
 pub fn spawn(
     name: String,
     config: WorkerConfig,
     traffic: Option<Arc<JobTraffic>>,
-    perimeter: Option<Arc<Perimeter>>,
+    boundary: Option<Boundary>,
     run: impl FnOnce(NewWorker) + Send + 'static,
 ) -> io::Result<SpawnedWorker> {
     let (ready, started) = mpsc::sync_channel(1);
     let body = move || {
         let driver = match RealDriver::new() {
-            Ok(driver) => driver.within(perimeter),
+            Ok(driver) => driver.within(boundary),
             Err(error) => return drop(ready.send(Err(error))),
         };
         let activity: Arc<WorkerActivity> = Arc::default();

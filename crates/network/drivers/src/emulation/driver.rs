@@ -227,7 +227,19 @@ impl Driver for EmulatedDriver {
 
     fn warnings(&self) -> Vec<&'static str> {
         let network = self.traffic.emulation().filter(|_| self.uses_links);
-        [self.inner.warnings(), network.map_or(Vec::new(), |network| network.links().warnings())].concat()
+        network.map_or(Vec::new(), |network| network.links().warnings())
+    }
+
+    fn is_private(&self) -> bool {
+        self.inner.is_private()
+    }
+
+    fn has_ignored_outsiders(&self) -> bool {
+        self.inner.has_ignored_outsiders()
+    }
+
+    fn keep_to_members(&mut self, socket: SocketId) {
+        self.inner.keep_to_members(socket);
     }
 
     fn pause(&mut self, owner: Owner, until: Duration) {

@@ -1,102 +1,153 @@
-//! Keeps the connections of a private job's listener from the program until they have sent their proof. The gate has an epoll of
-//! its own, with the listener and these connections; the driver watches it in place of the listener.
+//! Keeps a private listener's connections from the program until they have sent their proof.
+//!
+//! The kernel holds back a connection until its first bytes arrive (`TCP_DEFER_ACCEPT`), so checking a member usually takes a single
+//! read. It gives up after a second, though. Connections that are still silent then wait in an epoll of the gate's own, which the
+//! driver watches along with the listener, and which only exists while any are waiting.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
-use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
-use std::sync::Arc;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use rustix::event::{Timespec, epoll};
 use rustix::io::Errno;
 use rustix::net::{self, RecvFlags};
 
-use super::{accept, inet, retry};
-use crate::real::perimeter::{MAX_UNPROVEN_CONNECTIONS, Perimeter, Proof};
-
-/// Key of the listener in the epoll. Connections have the following numbers.
-const LISTENER: u64 = 0;
+use super::boundary::{Admission, Boundary};
+use super::local_run::Registration;
+use super::perimeter::{MAX_UNPROVEN_CONNECTIONS, Proof};
+use super::{accept, inet, options};
+use crate::driver::Transport;
 
 /// Most events that one operation handles. It then fails with [`ErrorKind::Interrupted`], so that a flood cannot keep the worker.
 const MAX_EVENTS: usize = 128;
 
+type Connection = (OwnedFd, SocketAddr);
+
 /// See the module.
 pub(super) struct Gate {
-    perimeter: Arc<Perimeter>,
     port: u16,
-    epoll: OwnedFd,
+    epoll: Option<OwnedFd>,
+    is_epoll_new: bool,
     /// Connections in the order of their arrival.
-    waiting: BTreeMap<u64, (OwnedFd, SocketAddr)>,
+    waiting: BTreeMap<u64, Connection>,
     last_key: u64,
+    _registration: Option<Registration>,
+}
+
+enum Verdict {
+    Member,
+    Silent,
+    Rejected,
 }
 
 impl Gate {
-    pub fn new(perimeter: Arc<Perimeter>, listener: BorrowedFd<'_>) -> io::Result<Gate> {
-        let port = inet(Some(net::getsockname(listener)?))?.port();
-        let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        epoll::add(&epoll, listener, epoll::EventData::new_u64(LISTENER), epoll::EventFlags::IN)?;
-        Ok(Gate { perimeter, port, epoll, waiting: BTreeMap::new(), last_key: LISTENER })
+    /// Makes the gate of a socket that is bound, and about to listen.
+    pub fn new(boundary: &Boundary, listener: BorrowedFd<'_>) -> io::Result<Gate> {
+        let address = inet(Some(net::getsockname(listener)?))?;
+        options::set_flag(listener, libc::SOL_TCP, libc::TCP_DEFER_ACCEPT, true)?;
+        Ok(Gate {
+            port: address.port(),
+            epoll: None,
+            is_epoll_new: false,
+            waiting: BTreeMap::new(),
+            last_key: 0,
+            _registration: match boundary {
+                Boundary::Run(run) => Some(run.register(Transport::Tcp, address)),
+                Boundary::Job(_) => None,
+            },
+        })
     }
 
-    /// Is readable while a connection or a proof waits.
-    pub fn descriptor(&self) -> BorrowedFd<'_> {
-        self.epoll.as_fd()
+    /// Is readable while a waiting connection is.
+    pub fn descriptor(&self) -> Option<BorrowedFd<'_>> {
+        self.epoll.as_ref().map(AsFd::as_fd)
+    }
+
+    /// Returns the descriptor if it was opened since the last call.
+    pub fn take_new_descriptor(&mut self) -> Option<BorrowedFd<'_>> {
+        let is_new = std::mem::take(&mut self.is_epoll_new);
+        self.descriptor().filter(|_| is_new)
     }
 
     /// Returns the next connection of a member, after its proof.
-    pub fn accept(&mut self, listener: BorrowedFd<'_>) -> io::Result<(OwnedFd, SocketAddr)> {
-        let key = self.find_proven(listener)?;
-        let (connection, from) = self.waiting.remove(&key).expect("it was found among the waiting");
-        epoll::delete(&self.epoll, &connection)?;
-        retry(|| net::recv(&connection, &mut Proof::default(), RecvFlags::empty()))?;
-        Ok((connection, from))
-    }
-
-    /// Closes the connections of outsiders, and returns the key of a connection with a proof.
-    pub fn find_proven(&mut self, listener: BorrowedFd<'_>) -> io::Result<u64> {
+    pub fn accept(&mut self, admission: &mut Admission, listener: BorrowedFd<'_>) -> io::Result<Connection> {
         for _ in 0..MAX_EVENTS {
-            let key = self.next_event()?;
-            if key == LISTENER {
-                self.take_connection(listener)?;
-                continue;
-            }
-            let Some((connection, _)) = self.waiting.get(&key) else { continue };
-            // A member sends its proof in one segment, so a part of one is wrong too.
-            let mut proof = Proof::default();
-            match net::recv(connection, &mut proof, RecvFlags::PEEK) {
-                Ok((length, _)) if self.perimeter.is_proof(&proof[..length], self.port) => return Ok(key),
-                Err(Errno::AGAIN | Errno::INTR) => {}
-                _ => drop(self.waiting.remove(&key)),
+            let connection = match self.next_event()? {
+                Some(key) => self.release(key)?,
+                None => accept(listener)?,
+            };
+            match self.check(admission, &connection.0, RecvFlags::empty()) {
+                Verdict::Member => return Ok(connection),
+                Verdict::Silent => self.hold(connection)?,
+                Verdict::Rejected => {}
             }
         }
         Err(ErrorKind::Interrupted.into())
     }
 
-    /// The kernel reports descriptors that stay ready in turn.
-    fn next_event(&self) -> io::Result<u64> {
-        let mut events = [MaybeUninit::<epoll::Event>::uninit(); 1];
-        let (ready, _) = epoll::wait(&self.epoll, &mut events, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }))?;
-        ready.first().map(|event| { event.data }.u64()).ok_or_else(|| Errno::AGAIN.into())
+    /// Succeeds if [`Gate::accept`] has a connection to return. That connection keeps the gate's descriptor readable.
+    pub fn find_member(&mut self, admission: &mut Admission, listener: BorrowedFd<'_>) -> io::Result<()> {
+        for _ in 0..MAX_EVENTS {
+            let Some(key) = self.next_event()? else {
+                self.hold(accept(listener)?)?;
+                continue;
+            };
+            match self.check(admission, &self.waiting[&key].0, RecvFlags::PEEK) {
+                Verdict::Member => return Ok(()),
+                Verdict::Silent => {}
+                Verdict::Rejected => drop(self.release(key)?),
+            }
+        }
+        Err(ErrorKind::Interrupted.into())
     }
 
-    fn take_connection(&mut self, listener: BorrowedFd<'_>) -> io::Result<()> {
-        let (connection, from) = match accept(listener) {
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
-            accepted => accepted?,
-        };
+    fn check(&self, admission: &mut Admission, connection: &OwnedFd, flags: RecvFlags) -> Verdict {
+        // A member sends its proof in one segment, so a part of one is wrong too.
+        let mut proof = Proof::default();
+        match net::recv(connection, &mut proof, flags) {
+            Ok((length, _)) if admission.boundary.is_proof(&proof[..length], self.port) => Verdict::Member,
+            Ok((1.., _)) => {
+                admission.has_ignored_outsiders = true;
+                Verdict::Rejected
+            }
+            Err(Errno::AGAIN | Errno::INTR) => Verdict::Silent,
+            _ => Verdict::Rejected,
+        }
+    }
+
+    /// Returns the key of a waiting connection that is readable.
+    fn next_event(&self) -> io::Result<Option<u64>> {
+        let Some(epoll) = &self.epoll else { return Ok(None) };
+        let mut events = [MaybeUninit::<epoll::Event>::uninit(); 1];
+        let (ready, _) = epoll::wait(epoll, &mut events, Some(&Timespec { tv_sec: 0, tv_nsec: 0 }))?;
+        Ok(ready.first().map(|event| { event.data }.u64()))
+    }
+
+    fn hold(&mut self, connection: Connection) -> io::Result<()> {
         // Silent outsiders must not keep members out, whose proofs follow their connections at once.
-        if self.waiting.len() >= MAX_UNPROVEN_CONNECTIONS {
-            self.waiting.pop_first();
+        if self.waiting.len() >= MAX_UNPROVEN_CONNECTIONS
+            && let Some((&oldest, _)) = self.waiting.first_key_value()
+        {
+            self.release(oldest)?;
+        }
+        if self.epoll.is_none() {
+            (self.epoll, self.is_epoll_new) = (Some(epoll::create(epoll::CreateFlags::CLOEXEC)?), true);
         }
         self.last_key += 1;
-        epoll::add(
-            &self.epoll,
-            &connection,
-            epoll::EventData::new_u64(self.last_key),
-            epoll::EventFlags::IN,
-        )?;
-        self.waiting.insert(self.last_key, (connection, from));
+        let (epoll, key) = (self.descriptor().expect("it's open by now"), self.last_key);
+        epoll::add(epoll, &connection.0, epoll::EventData::new_u64(key), epoll::EventFlags::IN)?;
+        self.waiting.insert(key, connection);
         Ok(())
+    }
+
+    fn release(&mut self, key: u64) -> io::Result<Connection> {
+        let connection = self.waiting.remove(&key).expect("the epoll only has waiting connections");
+        epoll::delete(self.descriptor().expect("a connection was waiting"), &connection.0)?;
+        if self.waiting.is_empty() {
+            self.epoll = None;
+        }
+        Ok(connection)
     }
 }

@@ -98,7 +98,12 @@ fn v4(interface: Option<IpAddr>) -> io::Result<Ipv4Addr> {
     }
 }
 
-fn set_flag(fd: BorrowedFd<'_>, level: libc::c_int, name: libc::c_int, on: bool) -> io::Result<()> {
+pub(super) fn set_flag(
+    fd: BorrowedFd<'_>,
+    level: libc::c_int,
+    name: libc::c_int,
+    on: bool,
+) -> io::Result<()> {
     let value = libc::c_int::from(on);
     let length = size_of::<libc::c_int>() as libc::socklen_t;
     // SAFETY: an open descriptor, and a pointer to an int with the size of an int.

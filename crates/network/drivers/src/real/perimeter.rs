@@ -1,5 +1,6 @@
 //! The boundary of a job on a testbed: its addresses, its ports, and the proof that a peer belongs to it. jobd has one for all
-//! workers. It touches no socket of an instance: `real/guard.rs` applies it to sockets, `natives/rpc/caller.rs` to remote calls.
+//! workers. It touches no socket of an instance: `real/guard.rs` and `real/membership.rs` apply it to sockets, and
+//! `natives/rpc/caller.rs` to a public job's remote calls.
 //!
 //! An address does not identify a job: jobs share machines, clients have ephemeral ports, and translation changes both. So a
 //! sender adds a proof, the HMAC of the receiver's address under the job's key. It is useless at any other address.
@@ -8,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
@@ -23,7 +23,11 @@ pub const PROOF_BYTES: usize = 16;
 /// Shows a receiver that the sender has the job's key.
 pub type Proof = [u8; PROOF_BYTES];
 
-/// Most connections that wait for their proof at one listener of a private job. Each takes a descriptor.
+/// A datagram only has room for the start of a proof. Each guess at these 80 bits costs an outsider a packet.
+pub(super) const SHORT_PROOF_BYTES: usize = 10;
+pub(super) type ShortProof = [u8; SHORT_PROOF_BYTES];
+
+/// Most connections that wait for their proof at one private listener. Each takes a descriptor.
 pub const MAX_UNPROVEN_CONNECTIONS: usize = 512;
 
 /// Ports that need no privilege.
@@ -47,6 +51,19 @@ pub struct PerimeterConfig {
     pub ephemeral_ports: RangeInclusive<u16>,
 }
 
+#[cfg(test)]
+impl PerimeterConfig {
+    pub(super) fn example(key: &str) -> PerimeterConfig {
+        PerimeterConfig {
+            key: key.to_owned(),
+            is_private: false,
+            ports_per_node: 2,
+            machine_ports: 22000..=32000,
+            ephemeral_ports: 32768..=60999,
+        }
+    }
+}
+
 /// See the module.
 pub struct Perimeter {
     key: Hmac<Sha256>,
@@ -55,7 +72,6 @@ pub struct Perimeter {
     machine_ports: RangeInclusive<u16>,
     ephemeral_ports: Option<RangeInclusive<u16>>,
     members: RwLock<Members>,
-    has_seen_changed_port: AtomicBool,
 }
 
 impl std::fmt::Debug for Perimeter {
@@ -82,12 +98,6 @@ impl Members {
     /// Returns the host of some node at an address.
     fn host_at(&self, ip: IpAddr) -> Option<&Arc<str>> {
         self.hosts.range(SocketAddr::new(ip, 0)..=SocketAddr::new(ip, u16::MAX)).next().map(|(_, host)| host)
-    }
-
-    /// Whether packets from an address get here without passing a router.
-    fn is_local(&self, ip: IpAddr) -> bool {
-        let is_own = self.host_at(ip).is_some_and(|host| self.own_hosts.contains(host));
-        ip.is_loopback() || is_own && !self.translated.contains(&ip)
     }
 }
 
@@ -139,7 +149,6 @@ impl Perimeter {
             ephemeral_ports: replace_ephemeral(&config),
             machine_ports: config.machine_ports,
             members: RwLock::default(),
-            has_seen_changed_port: AtomicBool::new(false),
         }
     }
 
@@ -238,34 +247,28 @@ impl Perimeter {
         })
     }
 
+    /// Returns the proof for replies to a member's UDP client, which has chosen a random number. No node has port 0.
+    pub(super) fn proof_for_client(&self, number: u32) -> Proof {
+        let mac = self.mac("", 0).chain_update(number.to_be_bytes());
+        *mac.finalize().into_bytes().first_chunk().expect("a proof is half of a digest")
+    }
+
+    /// Returns the address of the node that has a port of this machine, if the node list gives it as an IPv4 address.
+    pub(super) fn own_ipv4(&self, port: u16) -> Option<Ipv4Addr> {
+        self.host_of_node(&self.members(), (Ipv4Addr::LOCALHOST, port).into())?.parse().ok()
+    }
+
     /// Whether `proof` is that of a member for a port of this machine. The time does not depend on its bytes.
     pub fn is_proof(&self, proof: &[u8], port: u16) -> bool {
-        let is_for = |host: &Arc<str>| self.mac(host, port).verify_truncated_left(proof).is_ok();
-        proof.len() == PROOF_BYTES && self.members().own_hosts.iter().any(is_for)
+        proof.len() == PROOF_BYTES && self.starts_proof(proof, port)
     }
 
-    /// Takes the source of a message. A member sends those from its node's port, so any other one may be a router's choice.
-    pub fn note_message(&self, from: SocketAddr) {
-        let (members, ip) = (self.members(), canonical(from).ip());
-        let may_be_member = || self.is_private || members.host_at(ip).is_some();
-        if self.host_of_node(&members, from).is_none() && may_be_member() && !members.is_local(ip) {
-            self.has_seen_changed_port.store(true, Ordering::Relaxed);
-        }
+    pub(super) fn is_short_proof(&self, proof: &ShortProof, port: u16) -> bool {
+        self.starts_proof(proof, port)
     }
 
-    /// Takes the source of a datagram without a proof. A node only leaves that out if it knows no node at the destination.
-    pub(crate) fn note_unproven(&self, from: SocketAddr) {
-        let members = self.members();
-        if self.host_of_node(&members, from).is_some() && !members.is_local(canonical(from).ip()) {
-            self.has_seen_changed_port.store(true, Ordering::Relaxed);
-        }
-    }
-
-    pub(crate) fn warning(&self) -> Option<&'static str> {
-        self.has_seen_changed_port.load(Ordering::Relaxed).then_some(
-            "a router may have changed the source port of a node's datagrams, so messages can have the wrong sender and \
-             replies can be lost; use stateless NAT for the UDP traffic of splayd's `ports`",
-        )
+    fn starts_proof(&self, bytes: &[u8], port: u16) -> bool {
+        self.members().own_hosts.iter().any(|host| self.mac(host, port).verify_truncated_left(bytes).is_ok())
     }
 }
 
@@ -273,20 +276,10 @@ impl Perimeter {
 mod tests {
     use super::*;
 
-    fn config(key: &str) -> PerimeterConfig {
-        PerimeterConfig {
-            key: key.to_owned(),
-            is_private: false,
-            ports_per_node: 2,
-            machine_ports: 22000..=32000,
-            ephemeral_ports: 32768..=60999,
-        }
-    }
-
     /// The perimeter on the machine of one of two nodes, which have the same ports.
     fn perimeter(key: &str, own: usize) -> Perimeter {
         let nodes = ["192.0.2.1", "192.0.2.2"].map(|ip| Node { ip: ip.to_owned(), port: 22010 });
-        let perimeter = Perimeter::new(config(key));
+        let perimeter = Perimeter::new(PerimeterConfig::example(key));
         perimeter.set_nodes(&nodes, &[&nodes[own]]);
         perimeter
     }
@@ -338,29 +331,6 @@ mod tests {
 
     #[test]
     #[ignore = "full tier: runs in real time"]
-    fn only_traffic_that_a_router_may_have_changed_causes_a_warning() {
-        let warns = |note: fn(&Perimeter, SocketAddr), from: &str| {
-            let here = perimeter("key", 0);
-            note(&here, from.parse().unwrap());
-            here.warning().is_some()
-        };
-        for (from, as_message, as_unproven) in [
-            ("192.0.2.2:22010", false, true),
-            ("192.0.2.2:40000", true, false),
-            ("[::ffff:192.0.2.2]:40000", true, false),
-            // This machine doesn't have its node's address, so its own nodes meet through the router.
-            ("192.0.2.1:40000", true, false),
-            ("192.0.2.3:40000", false, false),
-            ("127.0.0.1:22010", false, false),
-            ("127.0.0.1:40000", false, false),
-        ] {
-            assert_eq!(warns(Perimeter::note_message, from), as_message, "{from}");
-            assert_eq!(warns(Perimeter::note_unproven, from), as_unproven, "{from}");
-        }
-    }
-
-    #[test]
-    #[ignore = "full tier: runs in real time"]
     fn other_ports_of_the_range_are_foreign() {
         let here = perimeter("key", 0);
         let foreign =
@@ -371,7 +341,9 @@ mod tests {
     #[test]
     #[ignore = "full tier: runs in real time"]
     fn ephemeral_ports_avoid_the_range() {
-        let replaced = |machine_ports| replace_ephemeral(&PerimeterConfig { machine_ports, ..config("key") });
+        let replaced = |machine_ports| {
+            replace_ephemeral(&PerimeterConfig { machine_ports, ..PerimeterConfig::example("key") })
+        };
         assert_eq!(replaced(22000..=32000), None);
         assert_eq!(replaced(61000..=65535), None);
         assert_eq!(replaced(22000..=40000), Some(40001..=60999));

@@ -320,8 +320,8 @@ impl FollowedJob<'_> {
         let kinds = job.messages.clone().into_iter().collect();
         self.sink.publish(&Event { at: self.sink.state().latest(), what: EventKind::Counted { kinds } });
         self.sink.caught_up();
-        if job.messages.keys().any(|kind| kind.contains("rpc")) {
-            remark("on a testbed, byte counts include 24 bytes of authentication for each call and ping");
+        if !job.summary.private && job.messages.keys().any(|kind| kind.contains("rpc")) {
+            remark("in a public job, byte counts include 24 bytes of authentication for each call and ping");
         }
         self.add_conditions(&job, &mut outcome, folder)?;
         outcome.machines.extend(job.members.iter().map(|member| member.splayd_name.clone()));

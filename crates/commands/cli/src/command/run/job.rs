@@ -102,6 +102,7 @@ fn submission(spec: &TestbedSpec, scenario: &Scenario) -> Result<Submission, Fai
         arguments: spec.common.arguments.clone(),
         churn: scenario.churn.as_ref().map(|churn| churn.trace.to_string()),
         topology_places: real.topology_places,
+        private: real.public.then_some(false),
         seed: Some(spec.seed().number),
         ..defaults
     };

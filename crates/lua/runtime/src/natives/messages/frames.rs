@@ -131,6 +131,13 @@ native! {
         Ok(Return::Values(0))
     }
 
+    /// `keep_to_members(socket)`: it's bound, and about to listen for links.
+    pub(super) fn keep_to_members(cx, stack) {
+        let id = sock_at(stack, 1).and_then(|sock| sock.open_id().ok());
+        cx.driver().keep_to_members(id.ok_or_else(|| stack.wrong_type(1, "socket"))?);
+        Ok(Return::Values(0))
+    }
+
     /// `write(connection, frame[, sent])`: like the connection's `send`, but without the bytes that were sent before. With `false`
     /// in their place, it never waits.
     pub(super) fn write(cx, stack) {

@@ -9,7 +9,7 @@ use splay_model::message_kind;
 use super::Kind;
 use crate::codec::message::{DecodeError, Reader, decode_arguments};
 use crate::host::OutputStream;
-use crate::natives::rpc::{link, perimeter, spans, urpc};
+use crate::natives::rpc::{link, spans, urpc};
 use crate::natives::transfer;
 use crate::vm::raw::layout::Slot;
 use crate::vm::raw::node_value::Origin;
@@ -96,9 +96,6 @@ pub(super) fn push_call(cx: &Ctx, stack: Stack, from: SocketAddr, message: &[u8]
         }
         return drop_message(cx, Kind::MALFORMED, from, &DecodeError::Malformed);
     };
-    if let Some(perimeter) = perimeter(cx) {
-        perimeter.note_message(from);
-    }
     cx.owe_receive(message.len());
     let kind = cx.totals.kinds.borrow_mut().of_peer(name);
     // SAFETY: the registry keeps the table.

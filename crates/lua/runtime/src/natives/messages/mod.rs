@@ -9,7 +9,7 @@ use std::cell::Cell;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use splay_drivers::driver::SocketId;
+use splay_drivers::driver::{MAX_PRIVATE_DATAGRAM_BYTES, SocketId};
 use splay_model::Job;
 
 pub(crate) use mailbox::receive;
@@ -45,6 +45,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"sender", frames::sender),
                 (c"count_frame", frames::count_frame),
                 (c"carry", frames::carry),
+                (c"keep_to_members", frames::keep_to_members),
                 (c"write", frames::write),
                 (c"is_acknowledged", frames::is_acknowledged),
                 (c"deliver", frames::deliver),
@@ -186,6 +187,13 @@ fn with_message(
         };
         format!("message {}: {error}{advice}", cx.totals.kinds.borrow().name(kind))
     })?;
+    if max_bytes == MAX_DATAGRAM_BYTES && bytes.len() > MAX_PRIVATE_DATAGRAM_BYTES && cx.driver().is_private()
+    {
+        let name = cx.totals.kinds.borrow().name(kind).to_owned();
+        return Err(
+            format!("message {name}: more than 65,491 bytes need a reliable link, or --public").into()
+        );
+    }
     use_bytes(kind, &bytes, gaps);
     if bytes.capacity() <= 2 * MAX_DATAGRAM_BYTES {
         OUTGOING.set(bytes);

@@ -1,5 +1,5 @@
-//! Tells calls within a job on a testbed from those of outsiders. A caller adds the field `job` with a proof of the job's
-//! [`Perimeter`], and the server checks it. Outside of a testbed there are no proofs, and all callers are members.
+//! Tells calls within a public job from those of outsiders. A caller adds the field `job` with a proof of the job's [`Perimeter`],
+//! and the server checks it. Everywhere else, all callers are members: in a private job or run, the driver keeps the others out.
 
 use std::net::SocketAddr;
 
@@ -23,9 +23,9 @@ pub(super) enum Origin {
 }
 
 #[inline]
-pub(in crate::natives) fn perimeter(cx: &Ctx) -> Option<&Perimeter> {
+fn public_perimeter(cx: &Ctx) -> Option<&Perimeter> {
     match cx.limited.get().then(|| cx.mode())? {
-        InstanceMode::Sandboxed(sandbox) => sandbox.perimeter.as_deref(),
+        InstanceMode::Sandboxed(sandbox) => sandbox.perimeter.as_deref().filter(|job| !job.is_private()),
         _ => None,
     }
 }
@@ -34,23 +34,17 @@ impl Origin {
     /// Judges a call that has arrived at a socket.
     #[inline]
     pub fn of(cx: &Ctx, socket: SocketId, proof: Option<&[u8]>) -> Origin {
-        let Some(perimeter) = perimeter(cx) else { return Origin::Member };
+        let Some(perimeter) = public_perimeter(cx) else { return Origin::Member };
         let port = || cx.driver().local_address(socket).map(|address| address.port());
         let is_proven = proof.is_some_and(|proof| port().is_ok_and(|port| perimeter.is_proof(proof, port)));
         if is_proven { Origin::Member } else { Origin::Outsider }
-    }
-
-    /// Whether the caller gets no answer at all.
-    #[inline]
-    pub fn is_ignored(self, cx: &Ctx) -> bool {
-        self == Origin::Outsider && perimeter(cx).is_some_and(Perimeter::is_private)
     }
 }
 
 /// Adds the proof to an encoded dictionary, with or without a frame, if it goes to a machine of the job.
 #[inline]
 pub(super) fn add_proof(cx: &Ctx, to: SocketAddr, message: &mut Vec<u8>) {
-    let Some(proof) = perimeter(cx).and_then(|perimeter| perimeter.proof_for_host(to)) else { return };
+    let Some(proof) = public_perimeter(cx).and_then(|perimeter| perimeter.proof_for_host(to)) else { return };
     let payload_bytes = llenc::unframed(message).len();
     let header_bytes = message.len() - payload_bytes;
     let mut field = Vec::new();

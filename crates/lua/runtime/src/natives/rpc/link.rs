@@ -104,6 +104,7 @@ const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 /// Opens a bound UDP socket.
 pub fn open_datagrams(cx: &Ctx, address: SocketAddr) -> Result<SocketId, String> {
     let socket = open(cx, Transport::Udp, family(&address.ip()))?;
+    cx.driver().keep_to_members(socket);
     // A smaller buffer serves as well.
     let _ = cx.driver().set_option(socket, &SocketOption::ReceiveBuffer(RECEIVE_BUFFER_BYTES));
     let bound = cx.driver().bind(socket, permitted(cx, address));
@@ -120,6 +121,7 @@ pub fn listen(cx: &Ctx, address: SocketAddr, backlog: u32) -> Result<SocketId, S
     let socket = open(cx, Transport::Tcp, family(&address.ip()))?;
     let listening = {
         let mut driver = cx.driver();
+        driver.keep_to_members(socket);
         driver
             .set_option(socket, &SocketOption::ReuseAddr(true))
             .and_then(|()| driver.bind(socket, address))

@@ -5,7 +5,7 @@
 //! recycled coroutines. [`call`] is what the three have in common on the caller's side, [`serve`]
 //! on the server's, [`functions`] for Lua, [`spans`] for traces, [`observe`] for calls
 //! without messages; [`rpc`], [`urpc`] and [`rpcq`] are
-//! the carriers, each with its server in a file of its own. On a testbed, [`caller`] recognises the calls of other jobs, and
+//! the carriers, each with its server in a file of its own. In a public job, [`caller`] recognises the calls of other jobs, and
 //! [`outsider`] limits them.
 
 mod abandoned;
@@ -32,7 +32,6 @@ mod urpc_message;
 mod urpc_server;
 
 pub(super) use call::{Host, host_at};
-pub(super) use caller::perimeter;
 pub use layer_calls::MODULE as LAYER_CALLS;
 pub use link::Burst;
 pub use observe::MODULE as OBSERVER;

@@ -64,6 +64,21 @@ const LONGEST_SHARE: f64 = 0.9;
 /// Setting: a call to a closed port fails at once.
 const DETECT_CLOSED: &CStr = c"detect_closed";
 
+/// The addresses that calls leave from.
+const CLIENT_ADDRESSES: [IpAddr; 4] = [
+    IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+    IpAddr::V6(Ipv6Addr::UNSPECIFIED),
+    IpAddr::V4(Ipv4Addr::LOCALHOST),
+    IpAddr::V6(Ipv6Addr::LOCALHOST),
+];
+
+/// A private run only opens a socket towards other machines if it calls one.
+#[inline]
+fn client_index(cx: &Ctx, to: &SocketAddr) -> usize {
+    let is_on_loopback = to.ip().is_loopback() && cx.driver().is_private();
+    usize::from(to.is_ipv6()) + 2 * usize::from(is_on_loopback)
+}
+
 struct Waiting {
     thread: ThreadId,
     to: SocketAddr,
@@ -77,7 +92,8 @@ struct Waiting {
 #[derive(Default)]
 pub(super) struct Urpc {
     common: Common,
-    clients: [Cell<Option<SocketId>>; 2],
+    /// By the index of their address in [`CLIENT_ADDRESSES`].
+    clients: [Cell<Option<SocketId>>; 4],
     /// Its sockets report closed ports.
     sees_refusals: Cell<bool>,
     /// Sockets of servers, by port.
@@ -304,16 +320,14 @@ impl Urpc {
             || self.servers.borrow().iter().any(|(_, server)| *server == socket)
     }
 
-    /// The socket calls leave from: one per address family, opened at the first call.
+    /// The socket that calls leave from, which the first one opens.
     fn client(self: &Rc<Self>, cx: &Ctx, to: &SocketAddr) -> Result<SocketId, String> {
-        let (slot, any): (_, IpAddr) = match to {
-            SocketAddr::V4(_) => (&self.clients[0], Ipv4Addr::UNSPECIFIED.into()),
-            SocketAddr::V6(_) => (&self.clients[1], Ipv6Addr::UNSPECIFIED.into()),
-        };
+        let index = client_index(cx, to);
+        let slot = &self.clients[index];
         if let Some(socket) = slot.get() {
             return Ok(socket);
         }
-        let socket = self.open(cx, SocketAddr::new(any, 0))?;
+        let socket = self.open(cx, SocketAddr::new(CLIENT_ADDRESSES[index], 0))?;
         slot.set(Some(socket));
         self.sees_refusals.set(false); // of this socket
         Ok(socket)
@@ -451,7 +465,7 @@ impl Carrier for Urpc {
     }
 
     fn retransmit(&self, cx: &Ctx, outgoing: &mut Outgoing) {
-        let client = outgoing.to.and_then(|to| Some((to, self.clients[usize::from(to.is_ipv6())].get()?)));
+        let client = outgoing.to.and_then(|to| Some((to, self.clients[client_index(cx, &to)].get()?)));
         let Some((to, socket)) = client else {
             outgoing.retransmit_at = outgoing.deadline;
             return;

@@ -171,10 +171,12 @@ pub(super) fn answer(
     to: SocketAddr,
     bytes: usize,
 ) {
-    let origin = Origin::of(cx, socket, message.proof);
-    if origin.is_ignored(cx) {
+    // A socket on a port that the kernel has chosen also admits the outsiders that it has called.
+    let is_server = urpc.servers.borrow().iter().any(|&(port, server)| server == socket && port != 0);
+    if !is_server && cx.driver().is_private() {
         return;
     }
+    let origin = Origin::of(cx, socket, message.proof);
     if message.ping {
         let mut reply = b"d4:type4:ping3:key".to_vec();
         benc::write_string(&mut reply, message.key);

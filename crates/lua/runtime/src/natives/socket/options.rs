@@ -9,6 +9,8 @@ use super::object::{Sock, fail, one, text, this_socket};
 use crate::native;
 use crate::vm::{LuaType, NativeError, Return, Stack};
 
+const NEEDS_PUBLIC: &str = "multicast and broadcast need --public";
+
 /// Every option that is a plain boolean or number, with its reader and maker.
 #[derive(Clone, Copy)]
 enum Shape {
@@ -165,6 +167,11 @@ native! {
         let option = option(stack, &name)?;
         if sock.closed.get() {
             return Ok(fail(stack, "setsockopt failed"));
+        }
+        if matches!(option, SocketOption::AddMembership(..) | SocketOption::Broadcast(true)) && cx.driver().is_private() {
+            // Programs seldom check this result.
+            cx.warn(NEEDS_PUBLIC, || NEEDS_PUBLIC.to_owned());
+            return Ok(fail(stack, NEEDS_PUBLIC));
         }
         let Some(id) = sock.id.get() else {
             sock.set_early(option);

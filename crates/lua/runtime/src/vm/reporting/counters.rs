@@ -7,6 +7,7 @@ use std::time::Duration;
 use rustc_hash::FxHashSet;
 use splay_drivers::driver::Driver;
 use splay_model::NodeLists;
+use splay_model::departure::{Cause, Departure};
 use splay_model::processor::CpuModel;
 
 use super::checks::CheckTotals;
@@ -17,6 +18,9 @@ use crate::vm::WorkerActivity;
 use crate::vm::inspection::observation::Observation;
 use crate::vm::raw::node_value::HostTable;
 use crate::vm::reporting::kinds::KindTable;
+
+const IGNORED_OUTSIDERS: &str =
+    "the instances ignored traffic from another program; --public would let it in";
 
 #[derive(Debug, Default)]
 pub struct InstanceCounters {
@@ -136,6 +140,10 @@ impl WorkerTotals {
             if self.is_new_topic(text) {
                 sink(Report::warning(0, at, text.to_owned()));
             }
+        }
+        if driver.has_ignored_outsiders() && self.is_new_topic(IGNORED_OUTSIDERS) {
+            let departure = Box::new(Departure::note(Cause::Request, IGNORED_OUTSIDERS));
+            sink(Report::Departure { instance: 0, at, departure });
         }
         if !rows.is_empty() {
             sink(Report::Sent { at, rows });
