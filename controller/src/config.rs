@@ -72,8 +72,6 @@ pub struct Config {
     pub max_etcd_connections: u32,
     /// Fraction of the splayds that the exclusive jobs of ordinary users may keep together, from 0 to 1.
     pub max_exclusive_share: f64,
-    /// Jobs are private unless their submission says otherwise.
-    pub private_jobs: bool,
     /// Most queued jobs of one user.
     pub max_queued_jobs: u32,
     /// Seconds between two status messages of a splayd.
@@ -199,7 +197,6 @@ impl Default for Config {
             max_etcd_bytes: 16 << 20,
             max_etcd_connections: 20_000,
             max_exclusive_share: 0.5,
-            private_jobs: false,
             max_queued_jobs: 10_000,
             status_seconds: 10,
             silence_seconds: 60,
@@ -237,7 +234,16 @@ impl Config {
             let line = line.map(|line| format!("line {line}: ")).unwrap_or_default();
             ConfigError::Parse(path.to_owned(), format!("{line}{}", error.message()))
         };
-        toml::from_str(&text).map_err(parse)
+        let mut table = toml::de::DeTable::parse(&text).map_err(parse)?;
+        // Releases up to 0.8.0 had this key, and their files must still open.
+        let private_jobs = table.get_mut().remove("private_jobs");
+        if private_jobs.is_some_and(|value| value.get_ref().as_bool() != Some(true)) {
+            let path = path.display();
+            tracing::warn!(
+                "{path}: private_jobs is ignored; jobs are private unless submitted with --public"
+            );
+        }
+        Config::deserialize(toml::Deserializer::from(table)).map_err(parse)
     }
 
     /// Checks the ranges of the values, and that they fit together.

@@ -253,10 +253,10 @@ fn init_logging() {
 }
 
 fn serve(options: &CommonOptions, url: Option<String>) -> anyhow::Result<()> {
+    init_logging();
     let mut config = options.config()?;
     config.url = url.or(config.url);
     config.check()?;
-    init_logging();
     server::raise_descriptor_limit();
     let runtime = runtime()?;
     let certificate = runtime.block_on(async {

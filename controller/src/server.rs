@@ -339,7 +339,6 @@ impl ControllerNode {
             upload_bytes: config.max_upload_bytes,
             etcd_bytes: config.max_etcd_bytes,
             etcd_connections: config.max_etcd_connections,
-            private_jobs: config.private_jobs,
             user_tokens: config.max_user_tokens,
             user_streams: config.max_user_streams,
             user_audit_entries: config.max_user_audit_entries,

@@ -2,24 +2,21 @@
 
 use hyper::{Method, StatusCode};
 use serde_json::json;
+use splay_controller::config::Config;
 
 use crate::harness::scripted::ScriptedSplayd;
 use crate::harness::{Controller, config, job};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: runs in real time"]
-async fn a_job_follows_the_default_of_the_testbed_unless_it_chooses() {
-    for (default, asked, is_private) in
-        [(false, None, false), (false, Some(true), true), (true, None, true), (true, Some(false), false)]
-    {
+async fn a_job_is_private_unless_it_asks_to_be_public() {
+    for (asked, is_private) in [(None, true), (Some(true), true), (Some(false), false)] {
         let folder = tempfile::tempdir().unwrap();
-        let mut settings = config(folder.path());
-        settings.private_jobs = default;
-        let controller = Controller::start(settings).await;
+        let controller = Controller::start(config(folder.path())).await;
         let mut splayd = ScriptedSplayd::enrol(&controller, "one", 4).await;
         let id = controller.client.submit(job(1, json!({ "private": asked }))).await;
         let (order, _) = splayd.host().await;
-        assert_eq!(order.private, u8::from(is_private), "{default} {asked:?}");
+        assert_eq!(order.private, u8::from(is_private), "{asked:?}");
         let shown = controller.client.get(&format!("/jobs/{id}")).await;
         assert_eq!(shown["private"], is_private);
         let key = order.key;
@@ -36,8 +33,18 @@ async fn a_job_follows_the_default_of_the_testbed_unless_it_chooses() {
 async fn a_private_job_cannot_have_the_open_sockets_of_traffic_tests() {
     let folder = tempfile::tempdir().unwrap();
     let controller = Controller::start(config(folder.path())).await;
-    let asked = job(1, json!({ "private": true, "limits": { "traffic_threads": 1 } }));
+    let asked = job(1, json!({ "limits": { "traffic_threads": 1 } }));
     let reply = controller.client.send(Method::POST, "/jobs", Some(asked)).await;
     assert_eq!(reply.status, StatusCode::BAD_REQUEST);
-    assert!(reply.json().to_string().contains("a private job cannot use splay.traffic"));
+    assert!(reply.json().to_string().contains("cannot use splay.traffic; submit it with --public"));
+}
+
+#[test]
+fn a_configuration_with_private_jobs_still_opens() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("controller.toml");
+    for value in [false, true] {
+        std::fs::write(&path, format!("private_jobs = {value}\nmax_queued_jobs = 7\n")).unwrap();
+        assert_eq!(Config::load(&path).unwrap(), Config { max_queued_jobs: 7, ..Config::default() });
+    }
 }

@@ -34,7 +34,7 @@ closed_attack() { # public job, private job
   local found machine ports
   until_true 30 "ann's public job" closed_serves "$1"
   until_true 30 "ann's private job" closed_serves "$2"
-  says '^private ' admin job "$2" || fail "the job does not show that it is private"
+  says '^public ' admin job "$1" || fail "the job does not show that it is public"
   found=$(closed_try "$1" 20)
   [ "$(closed_count 'sum 3, key nil, own all, others none$' <<<"$found")" = 3 ] || fail "bob reaches this of a public job: $found"
   found=$(closed_try "$2" 0.4)
@@ -77,40 +77,42 @@ IP
   closed_in outer ip -batch - <<<$'address add 198.51.100.1/24 dev eth0\nlink set eth0 up'
   closed_in inner ip -batch - <<<$'address add 10.0.0.2/24 dev eth0\nlink set eth0 up\nroute add default via 10.0.0.1'
   closed_in router tee /proc/sys/net/ipv4/ip_forward <<<1 >/dev/null
-  # Clients get random outer ports. The nodes' datagrams bypass connection tracking, which can change a source port when the first
-  # packets of both directions cross.
   closed_in router nft --file - <<'NFT'
 table ip nat {
-  chain untracked_arriving {
-    type filter hook prerouting priority raw
-    iifname "wan" udp dport 22000-22099 notrack ip daddr set 10.0.0.2
-    iifname "lan" udp sport 22000-22099 notrack
-  }
-  chain untracked_leaving { type filter hook postrouting priority raw; oifname "wan" udp sport 22000-22099 ip saddr set 198.51.100.2; }
-  chain arriving { type nat hook prerouting priority dstnat; iifname "wan" tcp dport 22000-22099 dnat to 10.0.0.2; }
+  chain untracked_arriving { type filter hook prerouting priority raw; }
+  chain untracked_leaving { type filter hook postrouting priority raw; }
+  chain arriving { type nat hook prerouting priority dstnat; iifname "wan" meta l4proto { tcp, udp } th dport 22000-22099 dnat to 10.0.0.2; }
   chain leaving { type nat hook postrouting priority srcnat; oifname "wan" meta l4proto { tcp, udp } masquerade to :32768-60999 random; }
 }
 NFT
 }
 
-closed_warns_of_ports() { # arguments of submit
-  local lines
-  lines=$(closed_splay submit "$closed_programs/question.lua" --wait -n 2 --per-splayd 1 --factor 1 "$@" 2>&1) || fail "a job has failed: $lines"
-  grep -q 'changed the source port' <<<"$lines"
+closed_check_senders() { # kind of router
+  local kind lines
+  for kind in --public --private; do
+    lines=$(closed_splay submit "$closed_programs/question.lua" --wait -n 2 --per-splayd 1 --factor 1 --ports 2 $kind 2>&1) ||
+      fail "a job has failed: $lines"
+    [ "$(closed_count 'right: messages links transfers layer-calls urpc udp udp-client$' <<<"$lines")" = 2 ] ||
+      fail "a job with $kind loses senders or replies behind a $1 router: $lines"
+  done
 }
 
 closed_check_source_ports() {
-  if closed_warns_of_ports --public -- messages || closed_warns_of_ports -- udp; then fail "a job blames a router that keeps source ports"; fi
-  closed_in router nft 'flush chain ip nat untracked_arriving; flush chain ip nat untracked_leaving'
-  closed_warns_of_ports --public -- messages || fail "a public job doesn't warn that its messages have the wrong sender"
-  closed_warns_of_ports -- udp || fail "a private job doesn't warn that it loses replies"
+  closed_check_senders masquerading
+  # Without connection tracking, the router also changes the source port of replies.
+  closed_in router nft --file - <<'NFT'
+add rule ip nat untracked_arriving iifname "wan" udp dport 22000-22099 notrack ip daddr set 10.0.0.2
+add rule ip nat untracked_arriving iifname "lan" udp sport 22000-22099 notrack
+add rule ip nat untracked_leaving oifname "wan" udp sport 22000-22099 ip saddr set 198.51.100.2 udp sport set 31000
+NFT
+  closed_check_senders stateless
 }
 
 closed_translate() {
   local folder=$work/closed log=$work/closed-controller.log name public private
   closed_make_network
   mkdir "$folder"
-  printf 'listen = "198.51.100.1:8443"\nurl = "https://198.51.100.1:8443"\ndata = "%s"\nprivate_jobs = true\n' "$folder/data" \
+  printf 'listen = "198.51.100.1:8443"\nurl = "https://198.51.100.1:8443"\ndata = "%s"\n' "$folder/data" \
     >"$folder/controller.toml"
   closed_start controller nsenter "$(closed_net outer)" splay-controller serve --config "$folder/controller.toml"
   until_true 20 "the controller outside of the router" grep -qs '^listening' "$log"
@@ -126,20 +128,20 @@ closed_translate() {
   private=$(closed_serve 4 closed_splay submit)
   closed_check_whole "$public" closed_splay
   closed_check_whole "$private" closed_splay
-  [ "$(closed_splay jobs --json | jq -c 'map(.private) | sort')" = '[false,true]' ] || fail "the testbed's default is not applied"
+  [ "$(closed_splay jobs --json | jq -c 'map(.private) | sort')" = '[false,true]' ] || fail "jobs are not private by default"
   closed_check_source_ports
   for name in splayd-inner splayd-outer controller inner router outer; do
     kill "${splayd_pid[closed-$name]}"
     wait "${splayd_pid[closed-$name]}" || true
     unset "splayd_pid[closed-$name]"
   done
-  step "a public and a private job work across address translation, and warn if it changes source ports"
+  step "a public and a private job work across address translation, whichever source ports it chooses"
 }
 
 play_closed() {
   local public private id
-  public=$(closed_serve 22 as ann splay submit)
-  private=$(closed_serve 22 as ann splay submit --private)
+  public=$(closed_serve 22 as ann splay submit --public)
+  private=$(closed_serve 22 as ann splay submit)
   closed_attack "$public" "$private"
   if [ "$(id -u)" = 0 ] && command -v ip >/dev/null && unshare --net nft add table ip nat 2>/dev/null; then
     closed_translate

@@ -72,8 +72,6 @@ pub struct ApiConfig {
     pub etcd_bytes: usize,
     /// Most connections to the key stores of one user's jobs.
     pub etcd_connections: u32,
-    /// Jobs are private unless their submission says otherwise.
-    pub private_jobs: bool,
     /// Most API tokens of one user, and most logins.
     pub user_tokens: u32,
     /// Most open streams of one user.

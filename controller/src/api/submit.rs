@@ -140,7 +140,7 @@ pub async fn resubmit(
     spec.id = random_id("j");
     spec.etcd = etcd_access(&spec.id, &spec.submission);
     spec.key = random_secret();
-    spec.private = spec.private || is_private(&app, &spec.submission)?;
+    spec.private = is_private(&spec.submission)?;
     spec.owner = caller.user.name.clone();
     spec.by_admin = caller.user.role == Role::Admin;
     spec.submitted_us = now_us();
@@ -218,8 +218,8 @@ fn etcd_access(id: &str, submission: &Submission) -> Option<EtcdAccess> {
 }
 
 /// Whether a job is private. The sockets of `splay.traffic` would be open in it, because they bypass the runtime.
-fn is_private(app: &ApiState, submission: &Submission) -> ApiResult<bool> {
-    let is_private = submission.private.unwrap_or(app.config.private_jobs);
+fn is_private(submission: &Submission) -> ApiResult<bool> {
+    let is_private = submission.is_private();
     if is_private && submission.limits.traffic_threads > 0 {
         let text = "submission.limits.traffic_threads: a private job cannot use splay.traffic; submit it with --public";
         return Err(ApiError::bad(text));
@@ -294,7 +294,7 @@ async fn build_spec(
     Ok(JobSpec {
         etcd: etcd_access(&id, &submission),
         key: random_secret(),
-        private: is_private(app, &submission)?,
+        private: is_private(&submission)?,
         id,
         owner: caller.user.name.clone(),
         seed: submission.seed.unwrap_or_else(random_seed),

@@ -221,7 +221,7 @@ export async function job(page, id) {
     above([found, found.ended_at == null && Date.now()], () => [
       h("div", { class: "row" }, h("h1", null, found.name || id), jobState(found), h("span", { class: "dim wide" }, reason(found)), actions(found, page)),
       h("p", { class: found.failed > 0 ? "counts failed" : "counts" }, instanceCounts(found)),
-      h("div", { class: "dim" }, `${id}, submitted by ${found.owner} on ${when(found.submitted_at)}, ${ago(found.submitted_at)}; seed ${found.seed}${found.private ? "; private" : ""}`),
+      h("div", { class: "dim" }, `${id}, submitted by ${found.owner} on ${when(found.submitted_at)}, ${ago(found.submitted_at)}; seed ${found.seed}${found.private ? "" : "; public"}`),
       found.submission.exclusive && h("div", { class: "dim" }, "Exclusive: no other job runs on its machines."),
       ...parameters(found.submission), checks(found), figures(found), failures(found, choose), instances(found, choose), running(found),
     ]);

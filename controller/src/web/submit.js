@@ -26,6 +26,7 @@ export async function submit({ main, me, attempt }) {
   const limit = h("input", { type: "number", min: 1, placeholder: "as its header says" });
   const args = h("input", { placeholder: "bits=16 crash=0.1" });
   const churn = h("textarea", { rows: 4, placeholder: "at 0s join 20\nfrom 60s to 120s const churn 50%\nat 180s stop" });
+  const isPublic = h("input", { type: "checkbox" });
   const named = () => {
     app.replaceChildren(...[...files.files].map((file) => h("option", null, file.name)));
     app.disabled = files.files.length < 2;
@@ -39,6 +40,7 @@ export async function submit({ main, me, attempt }) {
       if (limit.value) submission.max_time = Number(limit.value);
       if (args.value.trim()) submission.arguments = args.value.trim().split(/\s+/);
       if (churn.value.trim()) submission.churn = withInitialNodes(churn.value, submission.instances);
+      if (isPublic.checked) submission.private = false;
       const form = new FormData();
       form.append("job", JSON.stringify({ app: app.value, submission }));
       for (const file of files.files) form.append("file", file, file.name);
@@ -51,5 +53,6 @@ export async function submit({ main, me, attempt }) {
     field("Files", files, "The program and the modules it requires."), field("Program", app),
     field("Instances", instances, "With a churn script: the nodes at its start."),
     field("Time limit", limit, "In seconds."), field("Arguments", args), field("Churn", churn, "A script of when nodes join and leave, or a trace."),
+    field("Public", isPublic, "Other jobs and programs can reach its ports, and call its functions."),
     h("div", null, h("button", null, "Submit"))));
 }

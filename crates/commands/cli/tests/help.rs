@@ -187,7 +187,11 @@ fn options_are_grouped_by_what_they_do() {
     let simulated_network = "--topology --latency --jitter --loss --loss-burst --duplicate --bandwidth --queue --queueing --first-port --ports --vary-addresses";
     let scripts = "--churn --churn-seed --grace --faults";
     let complete_groups = [
-        ("run", "Network", "--first-port --ports --latency --queue --queueing --topology --topology-places"),
+        (
+            "run",
+            "Network",
+            "--first-port --ports --latency --queue --queueing --topology --topology-places --public",
+        ),
         ("run", "Faults", scripts),
         ("sim", "Network", simulated_network),
         ("sim", "Faults", scripts),
@@ -199,7 +203,7 @@ fn options_are_grouped_by_what_they_do() {
         (
             "submit",
             "Network",
-            "--topology --latency --queue --queueing --topology-places --ports --udp-drop-ratio --private --public",
+            "--topology --latency --queue --queueing --topology-places --ports --udp-drop-ratio --public",
         ),
         // An option without a group would appear here.
         ("run", "Options", "--help"),

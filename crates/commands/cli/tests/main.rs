@@ -61,6 +61,7 @@ mod objstore;
 mod paper;
 mod plot;
 mod portable;
+mod private;
 mod processor;
 mod reference;
 mod released;

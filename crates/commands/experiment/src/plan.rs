@@ -105,6 +105,7 @@ pub fn option_word(factor: &Factor, level: &Setting) -> Option<String> {
     match level.value.as_str() {
         "" => None,
         size if factor.role == Role::Group => Some(format!("{flag}={}={size}", factor.name)),
+        "false" if level.is_boolean && flag == "--private" => Some("--public".to_owned()),
         "false" if level.is_boolean => None,
         "true" if level.is_boolean => Some(flag),
         value => Some(format!("{flag}={value}")),

@@ -291,8 +291,8 @@ fn about(job: &Job, only: Option<&InstanceSet>, all: bool) -> String {
     let kept = |seats: u32| format!("no other job on its machines, which have {seats} seats");
     field("exclusive", summary.kept_seats.filter(|seats| *seats > 0).map_or_else(String::new, kept));
     field(
-        "private",
-        if summary.private { "only its own instances reach it".to_owned() } else { String::new() },
+        "public",
+        if summary.private { String::new() } else { "other jobs and programs can reach it".to_owned() },
     );
     if let Some(queue) = &job.queue {
         field("queue", format!("place {}", queue.place));

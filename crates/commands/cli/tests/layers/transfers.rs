@@ -181,8 +181,7 @@ fn a_private_job_drops_no_message_that_only_its_proof_makes_too_large() {
         end)",
     );
     let outcome =
-        crate::support::testbed::inside(&workspace, 2, "splay submit app.lua -n 2 --private --wait 2>&1")
-            .ended(0);
+        crate::support::testbed::inside(&workspace, 2, "splay submit app.lua -n 2 --wait 2>&1").ended(0);
     assert_eq!(payloads(&outcome, "got "), ["65480"; 2], "{outcome:#?}");
     assert!(!outcome.out.contains("dropped"), "{outcome:#?}");
 }

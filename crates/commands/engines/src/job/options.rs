@@ -119,11 +119,11 @@ options! {
         #[arg(long, value_name = "R", value_parser = within(0.0, 1.0))]
         #[arg(help_heading = "Network", hide_short_help = true)]
         pub udp_drop_ratio: Option<f64>,
-        /// Allow only the job's own instances to reach its ports.
-        #[arg(long, help_heading = "Network")]
+        /// The default, which overrides `public` in a header or a file.
+        #[arg(long, hide = true)]
         pub private: bool,
-        /// Allow outsiders to reach the job's ports, on a testbed where jobs are private by default.
-        #[arg(long, conflicts_with = "private", help_heading = "Network", hide_short_help = true)]
+        /// Let other jobs and programs reach the job's ports, and call the program's functions.
+        #[arg(long, conflicts_with = "private", help_heading = "Network")]
         pub public: bool,
         #[command(flatten, next_help_heading = "Placement")]
         pub placement: PlacementOptions,

@@ -14,12 +14,9 @@ pub const MAX_SLICE: Duration = Duration::from_secs(3600);
 /// Size of the files of a job.
 pub const MAX_UPLOAD_BYTES: u64 = 256 << 20;
 
-/// Jobs are private, because other people may use the machines. A lost machine never returns, so the controller waits only for
-/// a splayd that reconnects.
+/// A lost machine never returns, so the controller waits only for a splayd that reconnects.
 pub fn controller_config() -> String {
-    format!(
-        "private_jobs = true\nmax_upload_bytes = {MAX_UPLOAD_BYTES}\n[timing]\noffline_grace = 10\noutage = 0\n"
-    )
+    format!("max_upload_bytes = {MAX_UPLOAD_BYTES}\n[timing]\noffline_grace = 10\noutage = 0\n")
 }
 
 /// Each machine watches at most this many others for outages.
