@@ -111,7 +111,7 @@ fn a_fault_strikes_one_kind() {
             [&counts["push"]["received"], &counts["pull"]["sent"], &counts["pull"]["received"]],
             [9, 9, 6]
         );
-        assert!(outcome.err.contains("`note`, but 3 such messages took reliable links"), "{}", outcome.err);
+        assert!(outcome.err.contains("`note`, but 3 of its messages took reliable links"), "{}", outcome.err);
         assert!(
             outcome.err.contains("`psuh`, but no instance sent such a message; did you mean `push`?"),
             "{}",

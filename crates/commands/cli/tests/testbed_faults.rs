@@ -152,9 +152,9 @@ fn a_link_waits_for_its_peer_and_a_fault_that_spares_it_is_named() {
         function messages.on.hi() print "arrived" end
         if job.position == 1 then links.send(job.nodes[2], "hi") end"#,
     );
-    let outcome = submit(&workspace, "-n 2 --for 2s --faults 'at 0s loss 100% only hi'").ended(0);
+    let outcome = submit(&workspace, "-n 2 --for 2s --faults 'at 0s loss 100% only hi'").ended(16);
     assert!(workspace.result("instances/2.log").contains("arrived"));
-    assert!(outcome.err.contains("no effect on reliable links, which carried 1"), "{outcome:#?}");
+    assert!(outcome.err.contains("1 of its messages took reliable links"), "{outcome:#?}");
 }
 
 #[test]

@@ -51,7 +51,7 @@ impl MessageKinds {
         }
         for (kind, count) in self.spared() {
             let text = format!(
-                "a fault names the kind `{kind}`, but {count} such messages took reliable links, where a TCP segment has no \
+                "a fault names the kind `{kind}`, but {count} of its messages took reliable links, where a TCP segment has no \
                  kind; leave out `only`, so that the fault applies to all packets"
             );
             lines.push(Departure::flaw(Cause::Request, text).of_kind(DepartureKind::UnusedRule));

@@ -35,7 +35,8 @@ const CALLS: &str = r#"
 require "splay.base"
 local rpc, check = require("splay." .. arg[1]), require "splay.check"
 local missing
-function ask(number) if arg[2] and job.position == 3 then error("full", 0) end return number end
+function ask(number) if arg[2] == "raise" and job.position == 3 then error("full", 0) end return number end
+if arg[2] == "lack" and job.position == 3 then ask = nil end
 check.expose(function() return { missing = missing } end)
 check.global("all answer", function(nodes) return not (nodes[1].state or {}).missing end)
 events.run(function()
@@ -53,8 +54,10 @@ fn a_call_that_fails_has_a_line_of_its_own() {
     for transport in ["rpc", "urpc", "rpcq"] {
         let lines = explain(CALLS, "at 0.5s pause {3}", &[transport]);
         assert_has(&lines, r#"1 > 3  ask(7) fails with "timeout""#, ": missing = 3");
-        let lines = explain(CALLS, "", &[transport, "raise"]);
-        assert_has(&lines, "3 > 1  ask", r#" -> error "full" (app.lua:13): missing = 3"#);
+        let lines = explain(CALLS, "", &[transport, "lack"]);
+        assert_has(&lines, r#"3 > 1  ask -> error ""#, r#": ask" (app.lua:14): missing = 3"#);
+        // An error in the function ends its thread, which is the earlier violation.
+        assert_eq!(hunt(CALLS, "", &[transport, "raise"])["message"], "full");
     }
     // No message or timer comes between the answer of node 2 and the refusal.
     let lines = explain(CALLS, "at 0.5s refuse connections from {1} to {3}", &["rpc"]);
