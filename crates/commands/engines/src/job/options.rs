@@ -122,7 +122,7 @@ options! {
         /// The default, which overrides `public` in a header or a file.
         #[arg(long, hide = true)]
         pub private: bool,
-        /// Let other jobs and programs reach the job's ports, and call the program's functions.
+        /// Let other jobs and programs reach the job's ports.
         #[arg(long, conflicts_with = "private", help_heading = "Network")]
         pub public: bool,
         #[command(flatten, next_help_heading = "Placement")]
