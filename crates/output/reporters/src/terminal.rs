@@ -13,7 +13,7 @@ use splay_overlay_svg::svg::shortened;
 use splay_report::EndReason;
 use splay_report::RunDescription;
 use splay_report::event::{Event, EventKind, StopCause};
-use splay_report::status::STATUS_INSTANCE_FAILED;
+use splay_report::status::{STATUS_INSTANCE_FAILED, terminal_text};
 use splay_report::{INSTANCE_CONTINUES, InstanceNumber, OutputStream};
 
 use crate::instance_set::InstanceSet;
@@ -215,7 +215,7 @@ impl Terminal {
     /// Writes a line of the command itself.
     fn command_line(&mut self, text: &str) -> Result<(), ReporterError> {
         self.select_stream(OutputStream::Err)?;
-        let _ = writeln!(self.buffer, "splay: {text}");
+        let _ = writeln!(self.buffer, "splay: {}", terminal_text(text));
         Ok(())
     }
 
