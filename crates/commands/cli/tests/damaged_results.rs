@@ -195,3 +195,15 @@ fn texts_that_look_like_formulas_are_guarded_in_files_but_not_in_metrics() {
     let run = fs::read_dir(workspace.path().join(STORE).join("runs")).unwrap().next().unwrap().unwrap();
     assert_eq!(fs::read_to_string(run.path().join("places.csv")).unwrap(), "position,place\n1,\"'=a\"\n");
 }
+
+#[test]
+fn levels_that_look_like_formulas_are_guarded_and_read_back() {
+    let workspace = Workspace::with("require 'splay.measure'('length', #arg[1])");
+    workspace
+        .write("e.toml", "app = 'app.lua'\nseeds = '1'\ninstances = 1\n[arguments]\nword = ['=1+1', '-5']");
+    experiment(&workspace, &["run", "e.toml"]).ended(0);
+    let table = workspace.read("runs/experiments/e/runs.csv");
+    assert!(table.contains(",'=1+1,") && table.contains(",-5,"), "{table}");
+    experiment(&workspace, &["pack", "e.toml", "-o", "e.tar.gz"]).ended(0);
+    experiment(&workspace, &["verify", "e.tar.gz"]).ended(0);
+}

@@ -21,6 +21,7 @@ mod x_axis;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use splay_chart::spreadsheet_text;
 use splay_common::failure::{Failure, print_status};
 
 use crate::comparison::{Compared, Comparison};
@@ -213,7 +214,8 @@ impl Report<'_> {
         let mut writer = csv::Writer::from_writer(Vec::new());
         let mut header = columns(&factors, &figures);
         header.extend(LAST_COLUMNS.map(str::to_owned));
-        writer.write_record(header).expect("writing into memory does not fail");
+        let guarded = |text: String| spreadsheet_text(&text);
+        writer.write_record(header.into_iter().map(guarded)).expect("writing into memory does not fail");
         let is_complete = self.records.len() == self.planned.len();
         let spoiled = if is_complete { Vec::new() } else { self.store.spoiled(self.planned) };
         for record in self.records.iter().chain(&spoiled) {
@@ -239,8 +241,11 @@ impl Report<'_> {
                 record.troubles.join("; "),
                 record.warnings_text(),
             ];
+            // A metric is a number, even if it's `-inf`.
             writer
-                .write_record(own.into_iter().chain(levels).chain(values).chain(origin))
+                .write_record(
+                    own.into_iter().chain(levels).map(guarded).chain(values).chain(origin.map(guarded)),
+                )
                 .expect("writing into memory does not fail");
         }
         writer.into_inner().expect("writing into memory does not fail")

@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::path::{Component, Path, PathBuf};
 
 use flate2::read::{GzDecoder, MultiGzDecoder};
+use splay_chart::original_text;
 use splay_common::failure::Failure;
 use splay_common::program_files::read_file;
 use splay_engines::report::loaded_program::sha256;
@@ -47,7 +48,8 @@ impl Archived {
         let path = folder.join(RESULTS).join("runs.csv");
         let failed = |error: csv::Error| Failure::Read { path: path.clone(), source: error.into() };
         let mut reader = csv::Reader::from_path(&path).map_err(failed)?;
-        let texts = |row: &csv::StringRecord| row.iter().map(str::to_owned).collect::<Vec<_>>();
+        let texts =
+            |row: &csv::StringRecord| row.iter().map(original_text).map(str::to_owned).collect::<Vec<_>>();
         let columns = texts(reader.headers().map_err(failed)?);
         let rows = reader.records().map(|row| row.map(|row| (row[0].to_owned(), texts(&row))));
         let rows = rows.collect::<Result<_, _>>().map_err(failed)?;
