@@ -10,14 +10,27 @@ use splay_model::quantity::size_text;
 
 use crate::config::Config;
 use crate::disk::{reserve_of, space};
-use crate::store::Store;
+use crate::private_folder;
+use crate::store::{Store, file_url};
 
 const DATABASE: &str = "controller.db";
+
+/// The files that SQLite keeps beside it.
+const JOURNALS: [&str; 3] = ["controller.db-wal", "controller.db-shm", "controller.db-journal"];
 
 /// Other files and folders of the data folder, as far as they are there.
 const OTHERS: [&str; 2] = ["tls", "url"];
 
 const RESULTS: &str = "results";
+
+/// The names in a data folder that a backup reads.
+fn parts() -> impl Iterator<Item = &'static str> {
+    [DATABASE, RESULTS].into_iter().chain(JOURNALS).chain(OTHERS)
+}
+
+fn folder_of(file: &Path) -> &Path {
+    file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
 
 /// Writes a backup. It appears under its name when it is whole.
 pub async fn back_up(config: &Config, file: &Path, with_results: bool) -> anyhow::Result<()> {
@@ -27,34 +40,31 @@ pub async fn back_up(config: &Config, file: &Path, with_results: bool) -> anyhow
     if !config.data.join(DATABASE).exists() {
         bail!("{}: no controller has been started with this data folder", config.data.display());
     }
-    let partial = file.with_extension("partial");
-    // Beside the archive: the running controller needs the space in its data folder.
-    let copy = file.with_extension("database");
-    // Left by a backup that was killed.
-    let _ = std::fs::remove_file(&copy);
+    let about_file = || file.display().to_string();
+    let folder = folder_of(file).canonicalize().with_context(about_file)?;
+    let (place, data) = (folder.join(file.file_name().unwrap_or_default()), config.data.canonicalize()?);
+    if parts().any(|name| place.starts_with(data.join(name))) {
+        bail!("{} is part of the controller's data: write the backup elsewhere", file.display());
+    }
     check_space(config, file, with_results)?;
-    let store = Store::connect(&config.database_url()).await?;
-    let written = async {
-        store.copy_to(&copy).await?;
-        // The archive has private keys.
-        let private = File::options().write(true).create(true).truncate(true).mode(0o600).open(&partial);
-        let mut archive = tar::Builder::new(private.with_context(|| partial.display().to_string())?);
-        archive.append_path_with_name(&copy, DATABASE)?;
-        let others = OTHERS.into_iter().chain(with_results.then_some(RESULTS));
-        for name in others {
-            let path = config.data.join(name);
-            if path.is_dir() {
-                archive.append_dir_all(name, &path)?;
-            } else if path.exists() {
-                archive.append_path_with_name(&path, name)?;
-            }
+    // Beside the archive: the running controller needs the space in its data folder.
+    let scratch = private_folder::scratch_in(&folder, "splay-backup-").with_context(about_file)?;
+    let (copy, partial) = (scratch.path().join(DATABASE), scratch.path().join("archive"));
+    Store::connect(&config.database_url()).await?.copy_to(&copy).await?;
+    // The archive has private keys.
+    let private = File::options().write(true).create_new(true).mode(0o600).open(&partial);
+    let mut archive = tar::Builder::new(private.with_context(about_file)?);
+    archive.append_path_with_name(&copy, DATABASE)?;
+    for name in OTHERS.into_iter().chain(with_results.then_some(RESULTS)) {
+        let path = config.data.join(name);
+        if path.is_dir() {
+            archive.append_dir_all(name, &path)?;
+        } else if path.exists() {
+            archive.append_path_with_name(&path, name)?;
         }
-        archive.into_inner()?.sync_all()?;
-        std::fs::rename(&partial, file).with_context(|| file.display().to_string())
-    };
-    let result = written.await;
-    let _ = std::fs::remove_file(&copy);
-    result
+    }
+    archive.into_inner()?.sync_all()?;
+    std::fs::rename(&partial, file).with_context(about_file)
 }
 
 /// Unpacks a backup into the data folder, which must have no controller. Returns the numbers of splayds and jobs.
@@ -66,38 +76,50 @@ pub async fn restore(config: &Config, file: &Path) -> anyhow::Result<(usize, usi
     if data.join(DATABASE).exists() {
         bail!("{} has the data of a controller: name another folder with --data", data.display());
     }
-    let new = !data.exists();
-    let partial = data.join("restore.partial");
-    // Left by a restoration that was killed.
-    let _ = std::fs::remove_dir_all(&partial);
-    std::fs::create_dir_all(&partial).with_context(|| data.display().to_string())?;
-    let unpacked = async {
-        unpack(file, &partial).with_context(|| format!("{} is no complete backup", file.display()))?;
-        if !partial.join(DATABASE).exists() {
-            bail!("{} is no backup of a controller", file.display());
+    let is_new = !data.exists();
+    private_folder::create(data).with_context(|| data.display().to_string())?;
+    if let Err(error) = fill_folder(data, file).await {
+        if is_new {
+            let _ = std::fs::remove_dir(data);
         }
-        let database = Store::connect(&format!("sqlite:{}", partial.join(DATABASE).display())).await?;
-        let damage = database.damage().await;
-        database.close().await;
-        match damage? {
-            Some(damage) => bail!("{}: its database is damaged: {damage}", file.display()),
-            None => Ok(()),
-        }
-    };
-    if let Err(error) = unpacked.await {
-        let _ = std::fs::remove_dir_all(if new { data } else { &partial });
         return Err(error);
     }
-    // A controller starts with a folder that has the database, so that comes last.
-    let mut parts: Vec<_> = std::fs::read_dir(&partial)?.collect::<Result<_, _>>()?;
-    parts.sort_by_key(|part| part.file_name() == DATABASE);
-    for part in parts {
-        let place = data.join(part.file_name());
-        std::fs::rename(part.path(), &place).with_context(|| place.display().to_string())?;
-    }
-    std::fs::remove_dir(&partial)?;
     let store = Store::open(&config.database_url()).await?;
     Ok((store.splayds().await?.len(), store.jobs().await?.len()))
+}
+
+/// Moves the parts of a backup into the data folder once they're known to be whole, and to replace nothing.
+async fn fill_folder(data: &Path, file: &Path) -> anyhow::Result<()> {
+    let scratch =
+        private_folder::scratch_in(data, "splay-restore-").with_context(|| data.display().to_string())?;
+    let unpacked = scratch.path();
+    unpack(file, unpacked).with_context(|| format!("{} is no complete backup", file.display()))?;
+    if !unpacked.join(DATABASE).exists() {
+        bail!("{} is no backup of a controller", file.display());
+    }
+    let database = Store::connect(&file_url(&unpacked.join(DATABASE))).await?;
+    let damage = database.damage().await;
+    database.close().await;
+    if let Some(damage) = damage? {
+        bail!("{}: its database is damaged: {damage}", file.display());
+    }
+    let mut names = Vec::new();
+    for part in std::fs::read_dir(unpacked)? {
+        names.push(part?.file_name());
+    }
+    for name in names.iter().cloned().chain(JOURNALS.map(Into::into)) {
+        let place = data.join(name);
+        if place.symlink_metadata().is_ok() {
+            bail!("{} is in the way: move it, or name another folder with --data", place.display());
+        }
+    }
+    // A controller starts with a folder that has the database, so that comes last.
+    names.sort_by_key(|name| name == DATABASE);
+    for name in names {
+        let place = data.join(&name);
+        std::fs::rename(unpacked.join(name), &place).with_context(|| place.display().to_string())?;
+    }
+    Ok(())
 }
 
 /// Unpacks an archive, and checks that it has its end.
@@ -106,7 +128,9 @@ fn unpack(file: &Path, folder: &Path) -> anyhow::Result<()> {
     let archive = File::open(file)?;
     let bytes = archive.metadata()?.len();
     let mut end = 0;
-    for entry in tar::Archive::new(archive).entries()? {
+    let mut archive = tar::Archive::new(archive);
+    archive.set_mask(0o077);
+    for entry in archive.entries()? {
         let mut entry = entry?;
         entry.unpack_in(folder)?;
         end = entry.raw_file_position() + entry.size().next_multiple_of(BLOCK);
@@ -120,7 +144,7 @@ fn unpack(file: &Path, folder: &Path) -> anyhow::Result<()> {
 
 /// Refuses a backup that would fill a disk. The one of the controller keeps its reserve.
 fn check_space(config: &Config, file: &Path, with_results: bool) -> anyhow::Result<()> {
-    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let folder = folder_of(file);
     let Some((free, total)) = space(folder) else { return Ok(()) };
     let device = |path: &Path| std::fs::metadata(path).map(|about| about.dev()).ok();
     let reserve = if device(folder) == device(&config.data) {

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use splay_model::quantity::fields;
 
 use crate::state::{StorageLimits, Timing, micros};
+use crate::store::file_url;
 
 /// Default address.
 pub const DEFAULT_LISTEN: &str = "0.0.0.0:8443";
@@ -134,21 +135,15 @@ pub struct TimingConfig {
     pub overtake: f64,
 }
 
-/// Rules for the removal of logs and results of ended jobs. The jobs, their events and their
-/// programs stay.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
+/// Rules for the removal of logs and results of ended jobs. By default there are none. The jobs,
+/// their events and their programs stay.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Retention {
     /// Number of jobs of each user whose logs and results are kept; 0: no limit.
     pub jobs: u32,
     /// Days after the end of a job; 0: no limit.
     pub days: f64,
-}
-
-impl Default for Retention {
-    fn default() -> Self {
-        Retention { jobs: 10_000, days: 90.0 }
-    }
 }
 
 impl Default for TimingConfig {
@@ -349,8 +344,7 @@ impl Config {
 
     /// Returns the address of the database.
     pub fn database_url(&self) -> String {
-        let file = || format!("sqlite:{}?mode=rwc", self.data.join("controller.db").display());
-        self.database.clone().unwrap_or_else(file)
+        self.database.clone().unwrap_or_else(|| file_url(&self.data.join("controller.db")))
     }
 
     /// URL at which other controllers on the same database reach this one.

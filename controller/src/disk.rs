@@ -101,7 +101,7 @@ pub struct WriteRoom {
 
 fn write_room(bytes: u64, (free, total): (u64, u64), reusable: u64, reserve: Option<u64>) -> WriteRoom {
     let kept = if bytes <= SMALL_WRITE_BYTES { ballast_bytes(total) / 4 } else { reserve_of(total, reserve) };
-    let (space, _) = database_room((free, total), reusable, Some(kept));
+    let space = database_room((free, total), reusable, Some(kept));
     let peak = bytes + bytes.saturating_sub(reusable);
     WriteRoom { space, fits: bytes <= space && peak <= free.saturating_sub(kept / 2) }
 }
@@ -195,10 +195,10 @@ impl DataDisk {
 }
 
 /// Room for log lines. `reusable` bytes of the database are free too, if the disk has room for its write-ahead log.
-fn database_room((free, total): (u64, u64), reusable: u64, reserve: Option<u64>) -> (u64, bool) {
+fn database_room((free, total): (u64, u64), reusable: u64, reserve: Option<u64>) -> u64 {
     let reserve = reserve_of(total, reserve);
     let can_write = free >= reserve / 2;
-    (free.saturating_sub(reserve) + if can_write { reusable } else { 0 }, can_write)
+    free.saturating_sub(reserve) + if can_write { reusable } else { 0 }
 }
 
 /// Measures the free disk space. The hub does so between two commits: a value that had waited in its queue would not
@@ -229,8 +229,7 @@ impl DiskWatch {
         self.data.trim_write_ahead_log(store).await;
         let reusable = store.reusable_bytes().await.unwrap_or(0);
         let (data, reserve) = (self.data.space(), self.data.reserve);
-        let (database, reusable) =
-            data.map_or((u64::MAX, true), |space| database_room(space, reusable, reserve));
+        let database = data.map_or(u64::MAX, |space| database_room(space, reusable, reserve));
         // The folder appears with the first result.
         let results = self.results.as_deref().and_then(|folder| folder.ancestors().find_map(space));
         let results =
@@ -246,7 +245,7 @@ impl DiskWatch {
             self.was_full = full;
         }
         self.next_look = Instant::now() + INTERVAL;
-        DiskRoom { database, reusable, results }
+        DiskRoom { database, results }
     }
 }
 
@@ -257,7 +256,7 @@ mod tests {
     #[test]
     fn a_part_of_the_disk_stays_free() {
         const MB: u64 = 1 << 20;
-        let room = |free, total, reserve| database_room((free * MB, total * MB), 0, reserve).0 / MB;
+        let room = |free, total, reserve| database_room((free * MB, total * MB), 0, reserve) / MB;
         assert_eq!((room(255, 100_000, None), room(257, 100_000, None)), (0, 1));
         assert_eq!((room(3, 20, None), room(1, 20, None)), (1, 0));
         assert_eq!((room(1, 20, Some(2 * MB)), room(1, 20, Some(0))), (0, 1));
@@ -266,7 +265,7 @@ mod tests {
     #[test]
     fn space_inside_the_database_counts_if_the_disk_has_some_left() {
         let room = |free| database_room((free, 1000), 500, Some(100));
-        assert_eq!((room(160), room(60), room(40)), ((560, true), (500, true), (0, false)));
+        assert_eq!((room(160), room(60), room(40)), (560, 500, 0));
     }
 
     #[test]

@@ -367,10 +367,7 @@ impl HubTask {
     async fn load_ended_job(&mut self, now: Micros, event: &Event) -> Result<(), StoreError> {
         let id = match event {
             Event::Report(_, report) => report.job(),
-            Event::Remove { job, .. }
-            | Event::Note { job, .. }
-            | Event::RemoveLogs(job)
-            | Event::Judged(job, _) => job,
+            Event::Remove { job, .. } | Event::Fetched(job, _) | Event::Judged(job, _) => job,
             Event::ForgetJob(job) => {
                 // A late report must not bring the job back before its rows are removed.
                 self.unknown_jobs.insert(job.clone());
@@ -409,7 +406,6 @@ impl HubTask {
                     commit.finished.push((**job).clone());
                 }
                 Action::RemoveJobData(job) => commit.removed.push(job.clone()),
-                Action::RemoveLogs(job) => commit.removed_logs.push(job.clone()),
                 Action::ForgetJob(job) => commit.forgotten.push(job.clone()),
                 Action::Availability(splayd, at, state) => {
                     commit.availability.retain(|known| (&known.0, known.1) != (splayd, *at));
@@ -452,8 +448,6 @@ impl HubTask {
                 | Action::ReturnUse(_)
                 | Action::Views(..)
                 | Action::Finished(_)
-                | Action::MakeLogRoom(_)
-                | Action::RemoveLogs(_)
                 | Action::Availability(..) => {}
                 Action::RemoveJobData(job) => self.results.remove(&job).await,
             }
@@ -471,20 +465,15 @@ impl HubTask {
         // The actions that one causes come before the next one, which may be about the same file.
         let mut pending: Vec<usize> = (0..all.len()).rev().collect();
         while let Some(index) = pending.pop() {
-            let action = &all[index];
-            let events = match action {
+            let events = match &all[index] {
                 Action::Result(part) => store_result_part(&self.results, &self.store, part, commit).await?,
                 Action::LeaveOutResult { job, file, named } => {
                     leave_out_result(&self.results, &self.store, (job, file, *named), commit).await?
                 }
-                Action::MakeLogRoom(job) => vec![Event::RemoveLogs(job.clone())],
                 _ => continue,
             };
             for event in events {
-                if let (Action::MakeLogRoom(job), Err(_)) = (action, self.apply(event).await?) {
-                    // The record of the job cannot be read.
-                    commit.removed_logs.push(job.clone());
-                }
+                let _ = self.apply(event).await?;
             }
             let known = all.len();
             all.extend(self.state.take_actions());

@@ -39,8 +39,8 @@ enum Command {
     /// Run the controller, which accepts splayds and users and runs jobs
     ///
     /// On first start, it creates a certificate and an administrator, `admin`, whose password is printed only
-    /// once. SIGTERM or Ctrl-C shuts it down gracefully: jobs keep running, and the controller resumes them
-    /// when it restarts. SIGHUP renews the certificate.
+    /// once; `splay-controller user passwd admin` sets another. SIGTERM or Ctrl-C shuts it down gracefully: jobs
+    /// keep running, and the controller resumes them when it restarts. SIGHUP renews the certificate.
     #[command(
         after_help = "Examples:\n  splay-controller serve\n  splay-controller serve --data /var/lib/splay --url https://splay.example.org:8443\n  splay-controller serve --config controller.toml --database postgres://splay@localhost/splay"
     )]
@@ -86,6 +86,9 @@ enum Command {
         after_help = "Examples:\n  splay-controller lists -n 5\n  splay-controller lists -n 100 --list-type random --list-size 10 --seed 7"
     )]
     Lists(node_lists::NodeListOptions),
+    /// Print the jobs whose logs or results nobody has fetched; `splay up` asks before it removes its folder
+    #[command(hide = true)]
+    Unfetched(CommonOptions),
 }
 
 #[derive(Debug, Subcommand)]
@@ -210,6 +213,8 @@ fn parse_duration(text: &str) -> Result<f64, String> {
 }
 
 fn main() -> ExitCode {
+    // Every file that the controller writes holds secrets or a user's data, wherever the configuration puts it.
+    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
     let result = match Arguments::parse().command {
         Command::Serve { url, options } => serve(&options, url),
         Command::Token(TokenCommand::Create { uses, expires, url, options }) => {
@@ -223,6 +228,7 @@ fn main() -> ExitCode {
         }
         Command::Backup { file, without_results, options } => back_up(&options, &file, !without_results),
         Command::Restore { file, options } => restore(&options, &file),
+        Command::Unfetched(options) => print_unfetched(&options),
         Command::Lists(arguments) => node_lists::print_node_lists(&arguments),
     };
     match result {
@@ -327,6 +333,14 @@ fn restore(options: &CommonOptions, file: &Path) -> anyhow::Result<()> {
     let config = options.config()?;
     let (splayds, jobs) = runtime()?.block_on(backup::restore(&config, file))?;
     Ok(writeln!(io::stdout(), "{}: {splayds} splayds, {jobs} present jobs", config.data.display())?)
+}
+
+fn print_unfetched(options: &CommonOptions) -> anyhow::Result<()> {
+    let config = options.config()?;
+    for job in runtime()?.block_on(async { anyhow::Ok(open(&config).await?.unfetched_jobs().await?) })? {
+        writeln!(io::stdout(), "{job}")?;
+    }
+    Ok(())
 }
 
 /// Returns a password, and true if it was generated.

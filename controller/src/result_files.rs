@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
-use splay_protocol::api::MissingResult;
+use splay_protocol::api::{LogShortage, MissingResult};
 use splay_protocol::session::ResultPart;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 
@@ -164,7 +164,7 @@ fn describe(error: &io::Error) -> String {
         AlreadyExists | IsADirectory | NotADirectory => {
             "the instance has left a file and a folder of the same name".to_owned()
         }
-        StorageFull | QuotaExceeded => "the controller's disk is full".to_owned(),
+        StorageFull | QuotaExceeded => LogShortage::Disk.reason().to_owned(),
         _ => error.to_string(),
     }
 }

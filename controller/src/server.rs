@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::BoxFuture;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use splay_protocol::api::{Role, User};
@@ -27,6 +28,7 @@ use crate::disk::{DataDisk, DiskWatch};
 use crate::hub::Hub;
 use crate::leader_proxy::LeaderProxy;
 use crate::peer::PeerAddress;
+use crate::private_folder;
 use crate::result_files::ResultStorage;
 use crate::secrets::{hash_password, random_password, random_secret};
 use crate::session::Sessions;
@@ -81,48 +83,58 @@ pub struct RunningController {
     pub url: String,
     /// Fingerprint that clients pin: see [`crate::tls::TlsIdentity`].
     pub fingerprint: [u8; 32],
-    /// Password of the first administrator, if the start created one.
+    /// Password of the first administrator, to be shown before [`RunningController::run_until`] stores that user. If
+    /// the controller fails until then, its next start makes up another one.
     pub first_password: Option<String>,
+    first_admin: Option<UserRow>,
+    store: Store,
     /// True if another controller leads. This one forwards requests, and takes over when the leader
     /// ends.
     pub is_standby: bool,
     stop: watch::Sender<bool>,
     leading: tokio::task::JoinHandle<Result<(), ServeError>>,
-    accepting: tokio::task::JoinHandle<()>,
+    accept: BoxFuture<'static, ()>,
     /// Lock of the data folder, if the database is in it.
     _lock: Option<File>,
 }
 
 impl RunningController {
-    /// Waits for an error or for `stop`, then shuts down.
+    /// Accepts connections until an error or `stop`, then shuts down.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), ServeError> {
+        if let Some(admin) = &self.first_admin
+            && !self.store.add_user(admin).await?
+        {
+            tracing::warn!(
+                "another controller has just created `admin`, so use the password that it printed"
+            );
+        }
+        let accepting = tokio::spawn(self.accept);
         tokio::select! {
             () = stop => {}
             ended = &mut self.leading => {
                 // Another controller may lead already, so this one must not send or store anything
                 // more.
-                self.accepting.abort();
+                accepting.abort();
                 return ended.unwrap_or(Ok(()));
             }
         }
         let _ = self.stop.send(true);
         let result = self.leading.await.unwrap_or(Ok(()));
-        let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.accepting).await;
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, accepting).await;
         result
     }
 }
 
 /// Starts a controller.
 pub async fn start(config: Config) -> Result<RunningController, ServeError> {
-    std::fs::create_dir_all(&config.data).map_err(|error| ServeError::Data(config.data.clone(), error))?;
-    restrict_folder(&config.data).map_err(|error| ServeError::Data(config.data.clone(), error))?;
+    private_folder::create(&config.data).map_err(|error| ServeError::Data(config.data.clone(), error))?;
     let shares_database = config.database.as_ref().is_some_and(|url| url.starts_with("postgres"));
     let lock = if shares_database { None } else { Some(lock_folder(&config.data)?) };
     let disk = DataDisk::new(lock.is_some().then(|| config.data.clone()), config.min_free_disk_bytes);
     disk.adjust_ballast();
     let certificate = Arc::new(ServerCertificate::open(&config)?);
     let store = disk.open(&config.database_url()).await?;
-    let first_password = create_first_admin(&store).await?;
+    let (first_admin, first_password) = first_admin(&store).await?.unzip();
     let listener =
         TcpListener::bind(config.listen).await.map_err(|error| ServeError::Listen(config.listen, error))?;
     let address = listener.local_addr().map_err(|error| ServeError::Listen(config.listen, error))?;
@@ -142,7 +154,7 @@ pub async fn start(config: Config) -> Result<RunningController, ServeError> {
     );
     let node = ControllerNode {
         proxy: proxy.clone(),
-        store,
+        store: store.clone(),
         disk,
         address,
         url: url.clone(),
@@ -161,16 +173,17 @@ pub async fn start(config: Config) -> Result<RunningController, ServeError> {
     let leading = tokio::spawn(node.run(tasks, stopping.clone()));
     tokio::spawn(renew_certificate(certificate.clone(), stopping.clone()));
     let context = ConnectionContext { certificate, proxy, headers: HEADERS_TIMEOUT.min(request) };
-    let accepting = tokio::spawn(accept(listener, connections, context, stopping));
     Ok(RunningController {
         address,
         url,
         fingerprint,
         first_password,
+        first_admin,
+        store,
         is_standby,
         stop,
         leading,
-        accepting,
+        accept: Box::pin(accept(listener, connections, context, stopping)),
         _lock: lock,
     })
 }
@@ -365,21 +378,9 @@ impl ControllerNode {
     }
 }
 
-fn restrict_folder(folder: &Path) -> io::Result<()> {
-    use std::os::unix::fs::PermissionsExt as _;
-    match std::fs::set_permissions(folder, std::fs::Permissions::from_mode(0o700)) {
-        // A volume of Kubernetes belongs to root. The files in it are private instead.
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
-            Ok(())
-        }
-        restricted => restricted,
-    }
-}
-
-/// Creates the administrator `admin` if there are no users. Returns the password.
-async fn create_first_admin(store: &Store) -> Result<Option<String>, StoreError> {
-    if !store.users().await?.is_empty() {
+/// Makes up the user `admin` and its password, if the controller has no administrator.
+async fn first_admin(store: &Store) -> Result<Option<(UserRow, String)>, StoreError> {
+    if store.users().await?.iter().any(|row| row.user.role == Role::Admin || row.user.name == "admin") {
         return Ok(None);
     }
     let password = random_password();
@@ -390,8 +391,7 @@ async fn create_first_admin(store: &Store) -> Result<Option<String>, StoreError>
         max_seats: None,
         max_seat_hours: None,
     };
-    let added = store.add_user(&UserRow { user, password: hash_password(&password) }).await?;
-    Ok(added.then_some(password))
+    Ok(Some((UserRow { user, password: hash_password(&password) }, password)))
 }
 
 /// Settings for new connections.

@@ -1,9 +1,9 @@
 //! Keeps the files and records of submitted jobs within the quota of their user and the room on the disk, and deletes
 //! the data of ended jobs. The hub never waits for it.
 
-mod eviction;
+mod holdings;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -12,11 +12,11 @@ use splay_model::quantity::size_text;
 use splay_protocol::api::NativeLib;
 use tokio::sync::Mutex;
 
-use self::eviction::{Holdings, Loss};
+use self::holdings::Holdings;
 use crate::disk::DataDisk;
 use crate::hub::{Hub, HubStopped};
 use crate::result_files::ResultStorage;
-use crate::state::{Event, JobSpec, Micros, Rejected, State};
+use crate::state::{Event, JobSpec, Micros, Rejected};
 use crate::store::{KeptJob, Store, StoreError, kept_files, record_bytes};
 
 /// The default quota on a large disk, and with PostgreSQL.
@@ -84,6 +84,13 @@ impl Submissions {
         churn: Option<ChurnSchedule>,
         files: Vec<(String, Vec<u8>)>,
     ) -> Result<()> {
+        let mut sent: HashMap<String, Vec<u8>> = files.into_iter().collect();
+        // Before the quota, or the user would delete other jobs in vain.
+        for file in &spec.files {
+            if !sent.contains_key(&file.sha256) && !self.store.has_file(&file.sha256).await? {
+                return Err(SubmissionError::FileDeleted(file.path.clone()));
+            }
+        }
         let new = KeptJob {
             job: spec.id.clone(),
             record_bytes: record_bytes(&spec, churn.as_ref().map_or(0, |churn| churn.events().len())),
@@ -98,12 +105,11 @@ impl Submissions {
             .or_default()
             .clone();
         let mut estimate = user.lock().await;
-        let mut losses = self.plan_losses(&spec.owner, &new, &mut estimate).await?;
-        let mut sent = files.into_iter().collect();
+        let mut deleted = self.plan_room(&spec.owner, &new, &mut estimate).await?;
         let mut stored = self.store_files(&spec, new.record_bytes, &mut sent).await;
-        // Ended jobs lose something only after the new one is accepted, unless the disk needs their room first.
-        if matches!(stored, Err(SubmissionError::NoRoom(_))) && !losses.is_empty() {
-            self.evict(std::mem::take(&mut losses), &new.job).await?;
+        // Deleted jobs are forgotten only after the new one is accepted, unless the disk needs their room first.
+        if matches!(stored, Err(SubmissionError::NoRoom(_))) && !deleted.is_empty() {
+            self.forget_all(std::mem::take(&mut deleted)).await?;
             stored = self.store_files(&spec, new.record_bytes, &mut sent).await;
         }
         stored?;
@@ -114,9 +120,9 @@ impl Submissions {
             }
             result => result?,
         }
-        if let Err(error) = self.evict(losses, &new.job).await {
+        if let Err(error) = self.forget_all(deleted).await {
             // The user's next submission counts again.
-            tracing::warn!(job = new.job, "ended jobs have not made room: {error}");
+            tracing::warn!(job = new.job, "deleted jobs have not made room: {error}");
         }
         Ok(())
     }
@@ -135,13 +141,13 @@ impl Submissions {
         Ok(MAX_DEFAULT_QUOTA.min(own.saturating_add(space) / 2))
     }
 
-    /// Returns what the user's ended jobs must lose, so that a new one fits into the quota.
-    async fn plan_losses(
+    /// Returns the user's deleted jobs that must be forgotten, so that a new one fits into the quota.
+    async fn plan_room(
         &self,
         owner: &str,
         new: &KeptJob,
         estimate: &mut Option<Estimate>,
-    ) -> Result<Vec<(String, Loss)>> {
+    ) -> Result<Vec<String>> {
         let at_most = new.record_bytes + new.files.iter().map(|file| file.bytes).sum::<u64>();
         if let Some(known) = estimate.as_mut().filter(|known| known.counted.elapsed() < ESTIMATE_LIFETIME)
             && known.bytes + at_most <= self.quota(known.bytes, at_most).await?
@@ -153,7 +159,7 @@ impl Submissions {
         let holdings = Holdings::new(&jobs, new);
         let (own, more) = (holdings.bytes, holdings.new_bytes);
         let quota = self.quota(own, more).await?;
-        let Some((losses, left)) = holdings.evict(quota, &self.active_jobs(owner).await?) else {
+        let Some((deleted, left)) = holdings.make_room(quota) else {
             // A full disk makes the default quota small, and is the real reason.
             self.check_disk(new.record_bytes).await?;
             let limit = match self.quota {
@@ -163,41 +169,23 @@ impl Submissions {
             let advice = if more > quota {
                 "it is larger than the whole quota"
             } else {
-                "jobs that end and `splay delete JOB` make room"
+                "`splay delete JOB` makes room"
             };
             let (own, quota, more) = (size_text(own), size_text(quota), size_text(more));
             return Err(SubmissionError::NoRoom(format!(
                 "the submissions of {owner} take {own} of {quota} ({limit}), and this one needs {more}; {advice}"
             )));
         };
-        *estimate = losses.is_empty().then(|| Estimate { counted: Instant::now(), bytes: left + more });
-        Ok(losses.into_iter().map(|(job, loss)| (job.to_owned(), loss)).collect())
+        *estimate = deleted.is_empty().then(|| Estimate { counted: Instant::now(), bytes: left + more });
+        Ok(deleted.into_iter().map(str::to_owned).collect())
     }
 
-    /// Takes from ended jobs what the job `new` needs.
-    async fn evict(&self, losses: Vec<(String, Loss)>, new: &str) -> Result<()> {
-        for (job, loss) in losses {
-            tracing::info!(job, ?loss, "makes room for the job {new}");
-            if loss == Loss::Record {
-                self.forget(&job).await?;
-                continue;
-            }
-            self.release_files(&job, loss == Loss::Program).await?;
-            let files = if loss == Loss::Program { "Lua files" } else { "input files" };
-            let text = format!("its {files} were removed, to make room for the job {new}");
-            // On a full disk the note is stored later.
-            let _ = self.hub.apply(Event::Note { job, text }).await?;
+    async fn forget_all(&self, deleted: Vec<String>) -> Result<()> {
+        for job in deleted {
+            tracing::info!(job, "this deleted job is forgotten, to make room for a new one");
+            self.forget(&job).await?;
         }
         Ok(())
-    }
-
-    async fn active_jobs(&self, owner: &str) -> Result<HashSet<String>> {
-        let owner = owner.to_owned();
-        let active = move |state: &State| {
-            let own = state.jobs().values().filter(|job| job.spec.owner == owner);
-            own.filter(|job| !job.progress.state.is_final()).map(|job| job.spec.id.clone()).collect()
-        };
-        Ok(self.hub.query(active).await?)
     }
 
     async fn store_files(

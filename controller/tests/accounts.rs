@@ -239,3 +239,42 @@ async fn streams_end_with_their_token() {
     assert!(ann.send(Method::POST, "/logout", None).await.status.is_success());
     tokio::time::timeout(Duration::from_secs(30), streams).await.expect("the streams end");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_token_for_metrics_can_do_nothing_else() {
+    let folder = tempfile::tempdir().unwrap();
+    let controller = Controller::start(config(folder.path())).await;
+    let admin = &controller.client;
+    let id = admin.submit(job(1, json!({}))).await;
+    let made =
+        admin.post("/tokens", json!({ "name": "prometheus", "expires_in": 60, "metrics_only": true })).await;
+    assert_eq!(admin.get("/tokens").await[0]["metrics_only"], true);
+    let prometheus = admin.with(made["token"].as_str().unwrap());
+    let document = admin.get("/openapi.json").await;
+    for (path, operations) in document["paths"].as_object().unwrap() {
+        let path = path.trim_start_matches("/api/v1").replace("{id}", &id).replace(['{', '}'], "");
+        for (method, operation) in operations.as_object().unwrap() {
+            if operation["security"] != json!([]) {
+                let reply = prometheus.send(method.to_uppercase().parse().unwrap(), &path, None).await;
+                assert_eq!(reply.status, if path == "/metrics" { 200 } else { 403 }, "{method} {path}");
+            }
+        }
+    }
+    controller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_administrator_is_stored_before_its_password_is_shown() {
+    let folder = tempfile::tempdir().unwrap();
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let run = |words: &[&str], output: std::process::Stdio| {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_splay-controller"));
+        command.args(words).arg("--data").arg(folder.path()).stdout(output).output().unwrap().status.code()
+    };
+    let (null, full) = (std::process::Stdio::null, std::fs::File::create("/dev/full").unwrap());
+    assert_eq!(run(&["serve", "--listen", &taken.local_addr().unwrap().to_string()], null()), Some(1));
+    assert_eq!(run(&["serve", "--listen", "127.0.0.1:0"], full.into()), Some(1));
+    assert_eq!(run(&["user", "add", "ann"], null()), Some(0));
+    // It logs in with the password of this start.
+    Controller::start(config(folder.path())).await.stop().await;
+}

@@ -85,7 +85,6 @@ async fn open_streams_are_bounded() {
 
 async fn cleanup(mut settings: Config) {
     settings.timing.keep = 0.0;
-    settings.retention = Retention { jobs: 0, days: 0.0 };
     let controller = Controller::start(settings.clone()).await;
     let (ann, bob) = (controller.user("ann").await, controller.user("bob").await);
     // Without splayds the jobs are refused.
@@ -106,7 +105,7 @@ async fn cleanup(mut settings: Config) {
     ] {
         sqlx::query(text).execute(&database).await.unwrap();
     }
-    settings.retention = Retention { jobs: 1, days: 90.0 };
+    settings.retention = Retention { jobs: 1, days: 0.0 };
     let controller = Controller::start(settings).await;
     until("the cleanup", async || controller.rows("splayd_states").await == 10_001).await;
     for (rows, count) in [
@@ -141,7 +140,10 @@ const TESTS_OF_BOUNDS: &[(&str, &[&str])] = &[
     ("job history", &["a_full_history_keeps_only_changes_of_state"]),
     (
         "logs, including samples",
-        &["old_logs_make_room_for_new_ones", "a_user_with_much_does_not_cost_one_with_little"],
+        &[
+            "at_a_quota_old_logs_stay_and_new_lines_are_refused",
+            "each_limit_of_logs_is_named_until_a_deletion_makes_room",
+        ],
     ),
     ("result files", &["result_files_are_whole_or_absent"]),
     (

@@ -92,10 +92,10 @@ async fn a_log_can_be_followed_and_its_size_is_limited() {
     );
     let notes: Vec<&str> =
         done["history"].as_array().unwrap().iter().filter_map(|event| event["text"].as_str()).collect();
-    assert!(notes.len() == 1 && notes[0].contains("later lines are not kept"), "{notes:?}");
+    assert!(notes.len() == 1 && notes[0].contains("not kept: the job's log has reached"), "{notes:?}");
     let log = controller.client.send(Method::GET, &format!("/jobs/{id}/logs"), None).await.text();
     assert_eq!(log.lines().count(), 10);
-    assert!(log.lines().last().unwrap().contains("9 lines were not kept"), "{log}");
+    assert!(log.lines().last().unwrap().contains("9 log lines not kept"), "{log}");
     // That line has the time of the one before, also where only the last lines are read.
     for query in ["", "&tail=1"] {
         let path = format!("/jobs/{id}/logs?format=json{query}");

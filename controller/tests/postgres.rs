@@ -83,3 +83,36 @@ async fn submissions_with_the_same_files_do_not_wait_for_each_other() {
         other.unwrap();
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: needs other programs, or root"]
+async fn a_remote_server_is_verified_by_default() {
+    let Some(server) = server() else { return };
+    // The name is remote, and `hostaddr` keeps the connection on loopback.
+    let connect = async |name: &str, more: &str| {
+        let url = format!("postgres://splay@{name}:{}/postgres?hostaddr=127.0.0.1{more}", server.port());
+        Store::connect(&url).await.map(drop).map_err(|error| error.to_string())
+    };
+    let assert_refused = |outcome: Result<(), String>| {
+        let error = outcome.unwrap_err();
+        assert!(error.contains("sslrootcert") && error.contains("sslmode"), "{error}");
+    };
+    assert_refused(connect("db.test", "").await);
+    connect("db.test", "&sslmode=prefer").await.unwrap();
+
+    let (authority_key, key) = (rcgen::KeyPair::generate().unwrap(), rcgen::KeyPair::generate().unwrap());
+    let mut authority = rcgen::CertificateParams::default();
+    authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    authority.distinguished_name.push(rcgen::DnType::CommonName, "authority");
+    let root = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&root, authority.self_signed(&authority_key).unwrap().pem()).unwrap();
+    let issuer = rcgen::Issuer::new(authority, authority_key);
+    let certificate = rcgen::CertificateParams::new(["db.test".to_owned()]).unwrap().signed_by(&key, &issuer);
+    server.use_certificate(&certificate.unwrap().pem(), &key.serialize_pem());
+    let trusting = format!("&sslrootcert={}", root.path().display());
+    assert_refused(connect("db.test", "").await);
+    assert_refused(connect("other.test", &trusting).await);
+    connect("db.test", &trusting).await.unwrap();
+    connect("db.test", "&sslmode=require").await.unwrap();
+    connect("localhost", "").await.unwrap();
+}

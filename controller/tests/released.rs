@@ -4,7 +4,7 @@ use std::path::Path;
 
 use hyper::Method;
 use serde_json::{Map, Value, json};
-use splay_controller::config::{Config, Retention};
+use splay_controller::config::Config;
 
 use crate::harness::{Controller, config};
 
@@ -42,10 +42,7 @@ async fn the_data_of_release_0_1_0_is_all_there() {
     unpack(ARCHIVE, folder.path());
     let data = folder.path().join("controller");
     std::fs::write(data.join("test-password"), "snapshot-admin").unwrap();
-    let always = Retention { jobs: 0, days: 0.0 };
-    let controller =
-        Controller::start(Config { retention: always, timing: Config::default().timing, ..config(&data) })
-            .await;
+    let controller = Controller::start(Config { timing: Config::default().timing, ..config(&data) }).await;
 
     let mut found = Vec::new();
     let answers: Map<String, Value> = serde_json::from_str(ANSWERS).unwrap();

@@ -84,7 +84,6 @@ async fn expired_logs_and_results_are_removed_and_reported() {
     let folder = tempfile::tempdir().unwrap();
     let mut settings = config(folder.path());
     settings.timing.keep = 0.1;
-    settings.retention = Retention { jobs: 0, days: 0.0 };
     let controller = Controller::start(settings.clone()).await;
     let life = InstanceBehaviour { run: Some(Duration::from_millis(100)), lines: 3, result_bytes: 1500 };
     let _splayds = controller.splayds(2, 4, life).await;
@@ -135,5 +134,29 @@ async fn expired_logs_and_results_are_removed_and_reported() {
         client.get(&format!("/jobs/{}", ids[2])).await["removed_at"].is_number()
     })
     .await;
+    controller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_rule_even_the_oldest_job_keeps_its_data() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut settings = config(folder.path());
+    settings.timing.keep = 0.0;
+    let controller = Controller::start(settings.clone()).await;
+    controller.client.submit(job(1, json!({}))).await;
+    until("the job leaves memory", async || controller.rows("finished_jobs").await == 1).await;
+    let database = controller.database().await;
+    controller.stop().await;
+    for text in [
+        "UPDATE finished_jobs SET ended_us = 1",
+        "INSERT INTO join_tokens VALUES ('old', 'hash', 1, 0, 1, 2, 0)",
+    ] {
+        sqlx::query(text).execute(&database).await.unwrap();
+    }
+    assert_eq!(settings.retention, Retention { jobs: 0, days: 0.0 });
+    let controller = Controller::start(settings).await;
+    // The cleanup comes to the tokens after the jobs.
+    until("the cleanup", async || controller.rows("join_tokens").await == 0).await;
+    assert_eq!(controller.rows("finished_jobs WHERE removed_us = 0").await, 1);
     controller.stop().await;
 }

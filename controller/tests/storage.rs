@@ -23,8 +23,9 @@ async fn on_a_full_disk_logs_and_results_are_left_out() {
     let id = controller.client.submit(job(2, json!({}))).await;
     let done = controller.job_is(&id, "ended").await;
     assert_eq!((&done["finished"], &done["logs"]["lines"]), (&json!(2), &json!(0)), "{done}");
+    assert_eq!(done["logs"]["shortage"], "disk");
     let history = done["history"].to_string();
-    assert!(history.contains("the controller's disk is full: log lines are not kept"), "{history}");
+    assert!(history.contains("log lines are not kept: the controller's disk is full"), "{history}");
     assert!(history.contains("is not stored: the controller's disk is full"), "{history}");
     assert_eq!(controller.client.get(&format!("/jobs/{id}/results")).await, json!([]));
     let metrics = controller.client.send(Method::GET, "/metrics", None).await.text();
@@ -34,7 +35,7 @@ async fn on_a_full_disk_logs_and_results_are_left_out() {
         "splay_disk_free_bytes ",
         "splay_seat_seconds{user=\"admin\"} ",
         "splay_instances_ended{ending=\"finished\"} 2",
-        "splay_sessions_cut 0",
+        "splay_sessions_cut_total 0",
     ] {
         assert!(metrics.contains(line), "{line}: {metrics}");
     }
@@ -43,31 +44,35 @@ async fn on_a_full_disk_logs_and_results_are_left_out() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: needs other programs, or root"]
-async fn old_logs_make_room_for_new_ones() {
+async fn at_a_quota_old_logs_stay_and_new_lines_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     let mut settings = config(folder.path());
-    // Some jobs have left memory when their logs must go.
+    // Some jobs have left memory when the quota is reached.
     (settings.timing.keep, settings.timing.drain) = (0.5, 0.5);
-    (settings.max_total_log_bytes, settings.max_user_log_bytes) = (Some(500), Some(500));
+    (settings.max_total_log_bytes, settings.max_user_log_bytes) = (Some(500), Some(5000));
     let controller = Controller::start(settings).await;
     let client = &controller.client;
     let life = InstanceBehaviour { result_bytes: 50, ..InstanceBehaviour::of(Duration::from_millis(200)) };
     let _splayds = controller.splayds(1, 4, life).await;
-    let mut ids = Vec::new();
-    for _ in 0..10 {
-        let id = client.submit(job(2, json!({}))).await;
-        let done = controller.job_is(&id, "ended").await;
-        assert_eq!(done["logs"]["lines"], 6, "new jobs have their lines: {done}");
-        ids.push(id);
+    let run = async || controller.job_is(&client.submit(job(2, json!({}))).await, "ended").await;
+    let path = |job: &Value, part: &str| format!("/jobs/{}/{part}", job["id"].as_str().unwrap());
+    let log = async |job: &Value| client.send(Method::GET, &path(job, "logs"), None).await.text();
+    let mut whole = Vec::new();
+    let refused = loop {
+        let done = run().await;
+        if done["logs"]["cut_lines"] != 0 {
+            break done;
+        }
+        whole.push(done);
+        assert!(whole.len() < 10, "the quota is never reached");
+    };
+    assert_eq!(refused["logs"]["shortage"], "total");
+    assert!(log(&refused).await.contains("`max_total_log_bytes`; `splay delete JOB` makes room"));
+    for job in &whole {
+        assert_eq!(log(job).await.lines().count(), 6);
+        assert_eq!(client.send(Method::DELETE, &path(job, "data"), None).await.status, 204);
     }
-    let log = async |id: &String| client.send(Method::GET, &format!("/jobs/{id}/logs"), None).await.text();
-    assert_eq!(log(&ids[9]).await.lines().count(), 6);
-    let first = log(&ids[0]).await;
-    assert!(first.contains("6 lines were kept until") && first.lines().count() == 1, "{first}");
-    let old = client.get(&format!("/jobs/{}", ids[0])).await;
-    assert!(old["history"].to_string().contains("its log lines were removed, to make room"), "{old}");
-    assert!(old["removed_at"].is_null());
-    assert_eq!(client.get(&format!("/jobs/{}/results", ids[0])).await.as_array().unwrap().len(), 2);
+    assert_eq!(run().await["logs"]["lines"], 6);
     let metrics = client.send(Method::GET, "/metrics", None).await.text();
     let bytes = metrics.lines().find_map(|line| line.strip_prefix("splay_log_bytes ")).unwrap();
     assert!((1..=500).contains(&bytes.parse::<u64>().unwrap()), "{bytes}");

@@ -44,13 +44,12 @@ async fn files_have_a_quota(settings: Config) {
     bob.submit(input(4)).await;
 
     kill(&ann, &first).await;
-    refusal(&ann, with_input(waiting_job(), 5, 200_000)).await;
-    assert!(has_input(&ann, &first).await, "a refused submission costs nothing");
+    assert!(refusal(&ann, input(3)).await.contains("`splay delete JOB` makes room"));
+    assert!(has_input(&ann, &first).await, "a finished job keeps its files");
+    delete(&ann, &first).await;
     ann.submit(input(3)).await;
     assert!(!has_input(&ann, &first).await && has_input(&ann, &second).await);
     assert_eq!(status(&ann, Method::GET, format!("/jobs/{first}/code")).await, 200);
-    let history = ann.get(&format!("/jobs/{first}")).await.to_string();
-    assert!(history.contains("its input files were removed, to make room for the job"), "{history}");
     assert!(
         refusal(&ann, with_input(waiting_job(), 6, 300_000)).await.contains("larger than the whole quota")
     );
@@ -86,7 +85,7 @@ async fn records_have_a_quota(settings: Config) {
     let text = "x".repeat(50_000);
     let large = || job(1, json!({ "arguments": [text], "environment": { "PADDING": text } }));
     let (first, second) = (ann.submit(large()).await, ann.submit(large()).await);
-    assert!(refusal(&ann, large()).await.contains("`splay delete JOB` make room"));
+    assert!(refusal(&ann, large()).await.contains("`splay delete JOB` makes room"));
     bob.submit(large()).await;
     delete(&ann, &first).await;
     let third = ann.submit(large()).await;

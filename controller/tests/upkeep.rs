@@ -102,7 +102,67 @@ async fn nothing_is_restored_from_half_a_backup() {
     assert!(error.contains("damaged") && !new.exists(), "{error}");
     std::fs::write(&file, whole).unwrap();
     assert!(controller(&["restore", &name], &new).status.success());
-    assert!(new.join("tls/key.pem").exists() && !new.join("restore.partial").exists());
+    assert!(new.join("tls/key.pem").exists());
+}
+
+fn names(folder: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(folder).unwrap();
+    let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    names.sort();
+    names
+}
+
+fn assert_private(path: &Path) {
+    assert_eq!(path.metadata().unwrap().permissions().mode() & 0o077, 0, "{}", path.display());
+    if path.is_dir() {
+        for name in names(path) {
+            assert_private(&path.join(name));
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_and_a_restore_touch_only_their_own_files_and_keep_them_private() {
+    let folder = tempfile::tempdir().unwrap();
+    let [old, shared, new] = ["old %41?", "shared", "it's #new"].map(|name| folder.path().join(name));
+    Controller::start(config(&old)).await.stop().await;
+    let neighbours =
+        [shared.join("lab.database"), shared.join("lab.partial"), new.join("restore.partial/mine")];
+    for path in neighbours.iter().chain([&new.join("url")]) {
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, "mine").unwrap();
+    }
+    let file = shared.join("lab.tar").display().to_string();
+    assert!(controller(&["backup", &file], &old).status.success());
+    assert_eq!(names(&shared), ["lab.database", "lab.partial", "lab.tar"]);
+    let over_itself = controller(&["backup", &old.join("controller.db").display().to_string()], &old);
+    assert!(text(&over_itself.stderr).contains("is part of the controller's data"), "{over_itself:?}");
+
+    let refused = controller(&["restore", &file], &new);
+    assert!(text(&refused.stderr).contains("url is in the way"), "{refused:?}");
+    assert_eq!(names(&new), ["restore.partial", "url"]);
+    std::fs::remove_file(new.join("url")).unwrap();
+    assert!(controller(&["restore", &file], &new).status.success());
+    for path in &neighbours {
+        assert_eq!(std::fs::read_to_string(path).unwrap(), "mine");
+    }
+    std::fs::remove_dir_all(new.join("restore.partial")).unwrap();
+    assert_private(&new);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: runs in real time"]
+async fn a_submission_waits_for_a_database_that_another_process_has_locked() {
+    let folder = tempfile::tempdir().unwrap();
+    let controller = Controller::start(config(folder.path())).await;
+    let mut other = controller.database().await.acquire().await.unwrap();
+    sqlx::query("BEGIN IMMEDIATE").execute(&mut *other).await.unwrap();
+    let release = async {
+        tokio::time::sleep(Duration::from_secs(13)).await;
+        sqlx::query("COMMIT").execute(&mut *other).await.unwrap();
+    };
+    tokio::join!(controller.client.submit(job(1, json!({}))), release);
+    controller.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

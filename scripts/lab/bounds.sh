@@ -24,6 +24,7 @@ play_bounds() (
     [ -z "${SPLAY_LAB_ROWS:-}" ] || [[ $row =~ $SPLAY_LAB_ROWS ]] || continue
     val_submits
     "$try"
+    mal_deletes_all
     [ -z "${SPLAY_LAB_ROWS:-}" ] || step "$row"
     tried=$((tried + 1))
   done 3< <(bounds_rows)
@@ -111,6 +112,13 @@ mal_runs() { # function, options
 }
 
 mal_kills() { for id in "$@"; do mal kill "$id" >/dev/null 2>&1 || true; done; }
+
+# Nothing else frees the user's quotas.
+mal_deletes_all() {
+  mal jobs --json | jq -r '.[] | select(.ended_at != null) | .id' >finished
+  # shellcheck disable=SC2046 # One word for each job.
+  [ ! -s finished ] || mal delete $(cat finished) >/dev/null 2>&1 || true
+}
 
 mal_curl() { # path, options
   curl --silent --cacert data/tls/cert.pem -H "Authorization: Bearer $mal_token" "${@:2}" "$url/api/v1$1"

@@ -48,8 +48,8 @@ fn now() -> f64 {
 }
 
 impl ApiState {
-    /// Returns the user of a valid token and the token's identifier, and renews the token if it's a login.
-    pub(super) async fn authenticate(&self, hash: &str) -> Result<Option<(User, String)>, StoreError> {
+    /// Returns a valid token with its user, and renews the token if it's a login.
+    pub(super) async fn authenticate(&self, hash: &str) -> Result<Option<(User, Token)>, StoreError> {
         let Some((user, token, kind)) = self.store.token_user(hash, now_us()).await? else { return Ok(None) };
         let renewed = (now() + SESSION_SECONDS).min(token.created_at + MAX_TOKEN_SECONDS);
         if kind == TokenKind::Session
@@ -59,7 +59,7 @@ impl ApiState {
             // The login is still valid, and may be needed to make room on a full disk.
             tracing::debug!(%error, "a login was not renewed");
         }
-        Ok(Some((user, token.id)))
+        Ok(Some((user, token)))
     }
 
     /// Seconds until the next login attempt is allowed.
@@ -127,6 +127,7 @@ pub async fn login(
         user: user.name.clone(),
         created_at: now(),
         expires_at: now() + SESSION_SECONDS,
+        metrics_only: false,
     };
     // A user must be able to log in and delete data on a full disk.
     let (store, hash) = (&app.store, hash_secret(&secret));
@@ -137,7 +138,7 @@ pub async fn login(
 }
 
 pub async fn logout(State(app): State<Arc<ApiState>>, caller: Caller) -> ApiResult<StatusCode> {
-    app.store.remove_token(&caller.token).await?;
+    app.store.remove_token(&caller.token.id).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -291,12 +292,17 @@ async fn release_jobs(store: &Store, hub: &Hub, name: &str) -> ApiResult<()> {
 
 /// Does the same for owners of jobs who are no users. A controller that is killed can leave them.
 pub async fn release_jobs_of_removed_users(store: &Store, hub: &Hub) -> ApiResult<()> {
+    let users = store.users().await?;
+    // The first administrator isn't stored yet, so nobody has been removed.
+    if users.is_empty() {
+        return Ok(());
+    }
     let mut owners = store.owners().await?;
     let present = |state: &crate::state::State| {
         state.jobs().values().map(|job| job.spec.owner.clone()).collect::<Vec<_>>()
     };
     owners.extend(hub.query(present).await?);
-    for row in store.users().await? {
+    for row in users {
         owners.remove(&row.user.name);
     }
     for name in owners.iter().filter(|name| check_name(name).is_ok()) {
@@ -350,8 +356,10 @@ pub async fn add_token(
         user: caller.user.name.clone(),
         created_at: now(),
         expires_at: now() + new.expires_in,
+        metrics_only: new.metrics_only,
     };
-    app.store.add_token(TokenKind::Api, &about, &hash_secret(&secret)).await?;
+    let kind = if new.metrics_only { TokenKind::Metrics } else { TokenKind::Api };
+    app.store.add_token(kind, &about, &hash_secret(&secret)).await?;
     app.audit(&caller, "token.add", &about.id, &about.name).await?;
     Ok((StatusCode::CREATED, Json(CreatedToken { token: secret, about })))
 }

@@ -10,14 +10,16 @@ use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use splay_protocol::api::{ErrorCode, Job, JobCounters, JobEvent, JobEventKind, JobSummary, Kill, Role};
+use splay_protocol::api::{
+    ErrorCode, Fetched, Job, JobCounters, JobEvent, JobEventKind, JobSummary, Kill, Role,
+};
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
 use super::error::parse_json;
 use super::event_stream::{EventSource, StreamEvent, send_events};
 use super::page::Page;
-use super::{ApiError, ApiResult, ApiState, Caller, QueryParams};
+use super::{ApiError, ApiResult, ApiState, Caller, JsonBody, QueryParams};
 use crate::hub::JobFeed;
 use crate::state::{Event, JobSpec, Rejected, micros};
 use crate::store::{Store, StoreError};
@@ -180,6 +182,27 @@ pub async fn delete_data(
     let why = format!("{} has deleted them", caller.user.name);
     app.submissions.delete_data(&id, why).await?;
     app.audit(&caller, "job.delete", &id, "").await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Only the client knows whether what it has downloaded has reached a file or a reader, so it says so afterwards.
+pub async fn note_fetched(
+    State(app): State<Arc<ApiState>>,
+    caller: Caller,
+    Path(id): Path<String>,
+    JsonBody(fetched): JsonBody<Fetched>,
+) -> ApiResult<StatusCode> {
+    caller.writer()?;
+    visible_spec(&app, &caller, &id).await?;
+    let progress =
+        view_job(&app, &id, |_, job| (job.progress.state, job.progress.has_unfetched_data())).await?;
+    let (state, is_unfetched) = progress.ok_or_else(|| ApiError::missing("job", &id))?;
+    if !state.is_final() {
+        return Err(Rejected::Active(id, state.name()).into());
+    }
+    if is_unfetched {
+        app.hub.apply(Event::Fetched(id, fetched)).await??;
+    }
     Ok(StatusCode::NO_CONTENT)
 }
 

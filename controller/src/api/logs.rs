@@ -127,12 +127,7 @@ fn missing_lines(logs: &LogsInfo, removed_us: Option<u64>, at_us: u64) -> Option
         let at = jiff::Timestamp::from_microsecond(at as i64).unwrap_or_default();
         parts.push(format!("{} lines were kept until {at:.0} and then removed", logs.lines));
     }
-    if logs.cut_lines > 0 {
-        parts.push(format!("{} lines were not kept: the controller had no room for them", logs.cut_lines));
-    }
-    if logs.dropped_lines > 0 {
-        parts.push(format!("{} lines were lost on splayds that had no room for them", logs.dropped_lines));
-    }
+    parts.extend(logs.losses());
     let text = parts.join("; ").into_bytes();
     (!text.is_empty()).then_some(OwnedLine {
         at_us,

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse as _, Response};
 use splay_protocol::api::{InstanceState, JobState, Role, SplaydState};
 use splay_protocol::session::Ending;
 
-use super::{ApiResult, ApiState, Caller};
+use super::{ApiResult, ApiState, MetricsReader};
 use crate::clock::now_us;
 
 /// Numbers for `/health` and `/metrics`.
@@ -106,7 +106,10 @@ fn ending_name(ending: Ending) -> &'static str {
     }
 }
 
-pub async fn metrics(State(app): State<Arc<ApiState>>, caller: Caller) -> ApiResult<Response> {
+pub async fn metrics(
+    State(app): State<Arc<ApiState>>,
+    MetricsReader(caller): MetricsReader,
+) -> ApiResult<Response> {
     let figures = figures(&app).await?;
     let mut text = String::new();
     // A counter falls only when the controller starts again; Prometheus knows that.
@@ -116,7 +119,12 @@ pub async fn metrics(State(app): State<Arc<ApiState>>, caller: Caller) -> ApiRes
     };
     let cut = app.sessions.cut.load(Ordering::Relaxed);
     let cut = vec![(String::new(), cut)];
-    figure("counter", "sessions_cut", "Sessions of splayds that broke since the controller's start.", cut);
+    figure(
+        "counter",
+        "sessions_cut_total",
+        "Sessions of splayds that broke since the controller's start.",
+        cut,
+    );
     let received = vec![(String::new(), figures.received_lines)];
     figure(
         "counter",

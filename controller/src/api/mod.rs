@@ -32,7 +32,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Extension, Json, Router};
-use splay_protocol::api::{AuditEntry, ErrorCode, Health, Role, SplaydState, User};
+use splay_protocol::api::{AuditEntry, ErrorCode, Health, Role, SplaydState, Token, User};
 use splay_protocol::session::{ETCD_PATH, MAX_MESSAGE_BYTES, PATH, Settings};
 use tokio::sync::Semaphore;
 
@@ -197,8 +197,8 @@ impl ApiState {
 pub struct Caller {
     /// Owner of the token.
     pub user: User,
-    /// Identifier of the token.
-    pub token: String,
+    /// The token, without its secret.
+    pub token: Token,
     token_hash: String,
     /// IP address.
     pub address: String,
@@ -224,6 +224,21 @@ impl FromRequestParts<Arc<ApiState>> for Caller {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, app: &Arc<ApiState>) -> ApiResult<Caller> {
+        let MetricsReader(caller) = MetricsReader::from_request_parts(parts, app).await?;
+        if caller.token.metrics_only {
+            return Err(ApiError::new(ErrorCode::Forbidden, "this token can only read the metrics"));
+        }
+        Ok(caller)
+    }
+}
+
+/// A sender with any valid token, even one that can only read the metrics.
+pub struct MetricsReader(Caller);
+
+impl FromRequestParts<Arc<ApiState>> for MetricsReader {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, app: &Arc<ApiState>) -> ApiResult<MetricsReader> {
         let address =
             parts.extensions.get::<PeerAddress>().map(|peer| peer.0.to_string()).unwrap_or_default();
         let header = parts.headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
@@ -242,7 +257,7 @@ impl FromRequestParts<Arc<ApiState>> for Caller {
         if let Some(connection) = parts.extensions.get::<Arc<Connection>>() {
             connection.count_for_user(&user.name);
         }
-        Ok(Caller { user, token, token_hash, address })
+        Ok(MetricsReader(Caller { user, token, token_hash, address }))
     }
 }
 
@@ -297,6 +312,7 @@ pub fn router(app: ApiState, limit: Duration) -> Router {
         .route("/jobs/{id}/kill", post(jobs::kill))
         .route("/jobs/{id}/resubmit", post(submit::resubmit))
         .route("/jobs/{id}/data", axum::routing::delete(jobs::delete_data))
+        .route("/jobs/{id}/fetched", post(jobs::note_fetched))
         .route("/jobs/{id}/code", get(jobs::code))
         .route("/jobs/{id}/files/{*path}", get(jobs::file))
         .route("/jobs/{id}/events", get(jobs::events))

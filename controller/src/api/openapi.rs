@@ -18,7 +18,7 @@ const SCHEMAS: &str = "/components/schemas";
 pub const OPERATIONS: &[(&str, &str, &str, &str, &str)] = &[
     ("/health", "get", "all", "Health of the controller", "Health"),
     ("/certificate", "get", "all", "The certificate that clients trust, in PEM", "pem"),
-    ("/metrics", "get", "user", "Prometheus metrics", "text"),
+    ("/metrics", "get", "user, or a token with `metrics_only`", "Prometheus metrics", "text"),
     ("/openapi.json", "get", "all", "This document", "any"),
     ("/login", "post", "all", "Opens a session", "LoggedIn"),
     ("/logout", "post", "user", "Ends the session", "none"),
@@ -51,6 +51,7 @@ pub const OPERATIONS: &[(&str, &str, &str, &str, &str)] = &[
     ("/jobs/{id}/kill", "post", "user", "Kills a job", "Job"),
     ("/jobs/{id}/resubmit", "post", "user", "Submits a job again", "+Submitted"),
     ("/jobs/{id}/data", "delete", "user", "Deletes a job's logs, results and input files", "none"),
+    ("/jobs/{id}/fetched", "post", "user", "Records that a finished job's log or results are saved", "none"),
     ("/jobs/{id}/code", "get", "user", "A job's program", "bytes"),
     ("/jobs/{id}/files/{path}", "get", "user", "One of a job's files", "bytes"),
     ("/jobs/{id}/events", "get", "user", "A job's events, as server-sent events", "events"),
@@ -137,6 +138,7 @@ fn body(path: &str, method: &str) -> Option<Value> {
             &["name", "expires_in"],
             json!({
                 "name": { "type": "string", "minLength": 1, "maxLength": 200 }, "expires_in": seconds,
+                "metrics_only": { "type": "boolean", "description": "The token can only read `/metrics`." },
             }),
         ),
         ("/join-tokens", "post") => object(
@@ -172,6 +174,9 @@ fn body(path: &str, method: &str) -> Option<Value> {
         ("/jobs/{id}/kill", "post") => {
             let grace = or_null(json!({ "type": "number", "minimum": 0, "maximum": 3600 }));
             object(&[], json!({ "reason": text(), "grace_time": grace }))
+        }
+        ("/jobs/{id}/fetched", "post") => {
+            object(&[], json!({ "log": { "type": "boolean" }, "results": { "type": "boolean" } }))
         }
         _ => return None,
     })
@@ -296,7 +301,10 @@ pub fn build() -> Value {
         refuse("400", "The request is not valid");
         if *role != "all" || *path == "/login" {
             refuse("401", "No valid token");
-            refuse("403", "The user's role doesn't allow this, or the object belongs to another user");
+            refuse(
+                "403",
+                "The user's role or the token doesn't allow this, or the object belongs to another user",
+            );
         }
         if path.contains('{') || *path == "/jobs" || !query(path).is_empty() {
             refuse("404", "The resource doesn't exist");

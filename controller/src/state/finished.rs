@@ -62,7 +62,7 @@ impl State {
             return Ok(());
         }
         job.progress.removed_us = Some(now);
-        self.storage.remove(id, false);
+        self.storage.remove(id);
         self.changed.progress.insert(id.to_owned());
         self.add_event(
             now,

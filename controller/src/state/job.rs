@@ -180,9 +180,15 @@ pub struct JobProgress {
     /// Time at which its logs and results were removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_us: Option<Micros>,
-    /// Time at which its logs alone were removed, to make room for newer ones.
+    /// Time at which its logs alone were removed. Only releases up to 0.8.0 did that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logs_removed_us: Option<Micros>,
+    /// Log lines have arrived since a client last fetched the whole log.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unfetched_log: bool,
+    /// The same for result files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unfetched_results: bool,
     /// What its checks have found, once they've been judged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub judgement: Option<super::Judgement>,
@@ -242,8 +248,16 @@ impl JobProgress {
             releases: BTreeSet::new(),
             removed_us: None,
             logs_removed_us: None,
+            has_unfetched_log: false,
+            has_unfetched_results: false,
             judgement: None,
         }
+    }
+
+    /// Whether the job has data that nobody has fetched or deleted, or may still get some from its splayds.
+    pub fn has_unfetched_data(&self) -> bool {
+        let is_under_way = self.start_at_us.is_some() && !self.state.is_final();
+        self.removed_us.is_none() && (self.has_unfetched_log || self.has_unfetched_results || is_under_way)
     }
 
     /// Compressed log lines that are still stored.

@@ -1,10 +1,10 @@
-//! Log lines of the splayds, as far as there is room for them. The history of a job tells what is left out.
+//! Log lines of the splayds, as far as there is room for them, and which of a job's data somebody has fetched.
 
-use splay_protocol::api::JobEventKind;
+use splay_protocol::api::{Fetched, JobEventKind};
 use splay_protocol::session::LogBatch;
 
 use super::storage::{DiskRoom, StoredJob};
-use super::{Action, Job, Micros, Rejected, State};
+use super::{Action, Job, Micros, State};
 
 /// True for 1, 10, 100 ...: a history that names these cases stays short.
 pub(super) fn is_power_of_ten(count: u64) -> bool {
@@ -16,7 +16,6 @@ pub(super) fn stored_job(job: &Job, log_bytes: u64, result_bytes: u64) -> Stored
     StoredJob {
         job: job.spec.id.clone(),
         owner: job.spec.owner.clone(),
-        ended_us: job.progress.ended_us.filter(|_| job.progress.state.is_final()),
         log_bytes,
         result_bytes,
         result_files: 0,
@@ -56,46 +55,31 @@ impl State {
             job.progress.logs.cut_lines += u64::from(batch.lines);
             return self.warn_late_data(id);
         }
-        let (bytes, most) = (batch.data.len() as u64, self.storage.limits.job_logs);
-        let room = if job.progress.logs.stored_bytes + bytes > most {
-            Err(format!("the job's logs have reached {most} stored bytes: later lines are not kept"))
-        } else {
-            let (removed, room) = self.storage.make_log_room(&job.spec.owner, bytes);
-            self.actions.extend(removed.into_iter().map(Action::MakeLogRoom));
-            room.map_err(|why| format!("{why}: log lines are not kept until there is room"))
-        };
-        let logs = &mut job.progress.logs;
-        let Err(refusal) = room else {
-            logs.lines += u64::from(batch.lines);
-            logs.stored_bytes += bytes;
-            self.storage.take_log_room(bytes);
-            let more = stored_job(job, bytes, 0);
-            self.storage.add(more);
-            self.actions.push(Action::Logs(splayd.to_owned(), sequence, batch));
+        let (bytes, logs) = (batch.data.len() as u64, &mut job.progress.logs);
+        if let Some(shortage) = self.storage.log_shortage(&job.spec.owner, logs.stored_bytes, bytes) {
+            // A block can have reports and no lines, and its loss must show too.
+            logs.cut_lines += u64::from(batch.lines.max(1));
+            if logs.shortage.is_none() {
+                logs.shortage = Some(shortage);
+                let text = format!("log lines are not kept: {}", shortage.reason());
+                self.add_event(now, id, JobEventKind::Note { text });
+            }
             return;
-        };
-        let first = logs.cut_lines == 0;
-        // A block can have reports and no lines, and its loss must show too.
-        logs.cut_lines += u64::from(batch.lines.max(1));
-        if first {
-            self.add_event(now, id, JobEventKind::Note { text: refusal });
         }
+        logs.lines += u64::from(batch.lines);
+        logs.stored_bytes += bytes;
+        job.progress.has_unfetched_log |= batch.lines > 0;
+        self.storage.take_log_room(bytes);
+        self.storage.add(stored_job(job, bytes, 0));
+        self.actions.push(Action::Logs(splayd.to_owned(), sequence, batch));
     }
 
-    /// Removes the log lines of an ended job, to make room for newer ones.
-    pub(super) fn remove_logs(&mut self, now: Micros, id: &str) -> Result<(), Rejected> {
-        let job = self.jobs.get_mut(id).ok_or_else(|| Rejected::NoJob(id.to_owned()))?;
-        if job.progress.removed_us.is_some() || job.progress.logs_removed_us.is_some() {
-            return Ok(());
-        }
-        job.progress.logs_removed_us = Some(now);
-        // Late lines may have been charged since the job was chosen, and they go too.
-        self.storage.remove(id, true);
+    /// A client has a copy of these parts of a job. Data that arrives later counts as unfetched again.
+    pub(super) fn note_fetched(&mut self, id: &str, fetched: Fetched) {
+        let Some(job) = self.jobs.get_mut(id) else { return };
+        job.progress.has_unfetched_log &= !fetched.log;
+        job.progress.has_unfetched_results &= !fetched.results;
         self.changed.progress.insert(id.to_owned());
-        let text = "its log lines were removed, to make room for newer ones of other jobs".to_owned();
-        self.add_event(now, id, JobEventKind::Note { text });
-        self.actions.push(Action::RemoveLogs(id.to_owned()));
-        Ok(())
     }
 }
 

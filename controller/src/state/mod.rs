@@ -193,17 +193,10 @@ pub enum Event {
     UserLimits(BTreeMap<String, UserLimit>),
     /// There is no user of this name any more.
     UserRemoved(String),
-    /// The log lines of an ended job make room for newer ones.
-    RemoveLogs(String),
+    /// A client has a copy of parts of a finished job.
+    Fetched(String, splay_protocol::api::Fetched),
     /// The record of a job whose data were removed makes room for new submissions.
     ForgetJob(String),
-    /// Something has happened to a job outside of the state.
-    Note {
-        /// Identifier of the job.
-        job: String,
-        /// Entry for its history.
-        text: String,
-    },
     /// A result file of a job has taken the place of an earlier one with its name.
     ResultReplaced(String, ReplacedResult),
     /// A result file of a job had room, and cannot be written.
@@ -293,10 +286,6 @@ pub enum Action {
     Finished(Box<FinishedJob>),
     /// Remove the logs and results of a job.
     RemoveJobData(String),
-    /// Apply [`Event::RemoveLogs`] for a job that may not be in memory.
-    MakeLogRoom(String),
-    /// Remove the logs of a job.
-    RemoveLogs(String),
     /// Remove all rows of a job.
     ForgetJob(String),
 }
@@ -516,12 +505,11 @@ impl State {
                 self.remove_user(now, &name);
                 Ok(())
             }
-            Event::RemoveLogs(job) => self.remove_logs(now, &job),
-            Event::ForgetJob(job) => self.forget_job(now, &job),
-            Event::Note { job, text } => {
-                self.add_event(now, &job, JobEventKind::Note { text });
+            Event::Fetched(job, fetched) => {
+                self.note_fetched(&job, fetched);
                 Ok(())
             }
+            Event::ForgetJob(job) => self.forget_job(now, &job),
             Event::ResultReplaced(job, replaced) => {
                 self.release_result(&job, replaced);
                 Ok(())
@@ -658,7 +646,6 @@ impl State {
         job.progress.deadline_us = deadline;
         if to.is_final() {
             job.progress.ended_us = Some(now);
-            self.storage.job_ended(id, now);
         }
         // Seats that were kept for it are free for later jobs.
         if to != JobState::Queued && job.waits_since.take().is_some() {

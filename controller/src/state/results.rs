@@ -61,6 +61,10 @@ impl State {
             self.storage.add(StoredJob { result_files: 1, ..stored_job(job, 0, bytes) });
             self.changed.progress.insert(id.to_owned());
         }
+        let progress = &mut self.jobs.get_mut(id).expect("it was there above").progress;
+        if progress.result_files > 0 && !std::mem::replace(&mut progress.has_unfetched_results, true) {
+            self.changed.progress.insert(id.to_owned());
+        }
         self.actions.push(Action::Result(part));
     }
 

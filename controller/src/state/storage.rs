@@ -1,12 +1,10 @@
 //! Space for the logs and results of jobs: what each job and user has stored, and whether there is room for more. It
 //! changes no job.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use splay_model::quantity::size_text;
-
-use super::Micros;
+use splay_protocol::api::LogShortage;
 
 /// Space that the database takes for a block of log lines beside the lines.
 const BLOCK_OVERHEAD: u64 = 16 << 10;
@@ -54,8 +52,6 @@ impl Default for StorageLimits {
 pub struct DiskRoom {
     /// Space for log lines and views in the database.
     pub database: u64,
-    /// True if the space of removed log lines is used again.
-    pub reusable: bool,
     /// Space for result files.
     pub results: u64,
 }
@@ -67,8 +63,6 @@ pub struct StoredJob {
     pub job: String,
     /// Name of its user.
     pub owner: String,
-    /// Time of its end; `None`: it has not ended.
-    pub ended_us: Option<Micros>,
     /// Compressed log lines in bytes.
     pub log_bytes: u64,
     /// Result files in bytes.
@@ -85,22 +79,12 @@ pub(super) struct Sizes {
     pub(super) files: u64,
 }
 
-/// Reason why there is no room for log lines.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Shortage {
-    Disk,
-    Total,
-    User,
-}
-
 /// Stored data of all jobs, and the room for more.
 #[derive(Debug)]
 pub struct Storage {
     pub(super) limits: StorageLimits,
     pub(super) disk: DiskRoom,
     pub(super) jobs: BTreeMap<String, StoredJob>,
-    /// Ended jobs, oldest first.
-    pub(super) ended: BTreeSet<(Micros, String)>,
     pub(super) users: BTreeMap<String, Sizes>,
     pub(super) total: Sizes,
 }
@@ -110,9 +94,8 @@ impl Storage {
     pub(super) fn new(limits: StorageLimits) -> Storage {
         Storage {
             limits,
-            disk: DiskRoom { database: u64::MAX, reusable: true, results: u64::MAX },
+            disk: DiskRoom { database: u64::MAX, results: u64::MAX },
             jobs: BTreeMap::new(),
-            ended: BTreeSet::new(),
             users: BTreeMap::new(),
             total: Sizes::default(),
         }
@@ -120,9 +103,6 @@ impl Storage {
 
     /// Adds data of a job, which may have some already.
     pub(super) fn add(&mut self, more: StoredJob) {
-        if let Some(at) = more.ended_us {
-            self.ended.insert((at, more.job.clone()));
-        }
         // The store can still have the old owner of a job whose user was just removed.
         let owner = self.jobs.get(&more.job).map_or(&more.owner, |job| &job.owner);
         for sizes in [&mut self.total, self.users.entry(owner.clone()).or_default()] {
@@ -131,13 +111,11 @@ impl Storage {
             sizes.files += more.result_files;
         }
         let job = self.jobs.entry(more.job.clone());
-        let (logs, results, files, ended) =
-            (more.log_bytes, more.result_bytes, more.result_files, more.ended_us);
+        let (logs, results, files) = (more.log_bytes, more.result_bytes, more.result_files);
         let job = job.or_insert(StoredJob { log_bytes: 0, result_bytes: 0, result_files: 0, ..more });
         job.result_files += files;
         job.log_bytes = job.log_bytes.saturating_add(logs);
         job.result_bytes = job.result_bytes.saturating_add(results);
-        job.ended_us = job.ended_us.or(ended);
     }
 
     /// Gives the data of a user to another one.
@@ -152,32 +130,14 @@ impl Storage {
         sizes.files += files;
     }
 
-    /// Records the end of a job, after which its logs can make room for newer ones.
-    pub(super) fn job_ended(&mut self, job: &str, at: Micros) {
-        if let Some(stored) = self.jobs.get_mut(job).filter(|stored| stored.ended_us.is_none()) {
-            stored.ended_us = Some(at);
-            self.ended.insert((at, job.to_owned()));
-        }
-    }
-
-    /// Forgets the logs of a job, and its results too unless `keep_results`. Returns the bytes of its logs.
-    pub(super) fn remove(&mut self, job: &str, keep_results: bool) -> u64 {
-        let Some(stored) = self.jobs.get_mut(job) else { return 0 };
-        let logs = std::mem::take(&mut stored.log_bytes);
-        let results = if keep_results { 0 } else { std::mem::take(&mut stored.result_bytes) };
-        let files = if keep_results { 0 } else { std::mem::take(&mut stored.result_files) };
+    /// Forgets the logs and results of a job.
+    pub(super) fn remove(&mut self, job: &str) {
+        let Some(stored) = self.jobs.remove(job) else { return };
         for sizes in [Some(&mut self.total), self.users.get_mut(&stored.owner)].into_iter().flatten() {
-            sizes.logs = sizes.logs.saturating_sub(logs);
-            sizes.results = sizes.results.saturating_sub(results);
-            sizes.files = sizes.files.saturating_sub(files);
+            sizes.logs = sizes.logs.saturating_sub(stored.log_bytes);
+            sizes.results = sizes.results.saturating_sub(stored.result_bytes);
+            sizes.files = sizes.files.saturating_sub(stored.result_files);
         }
-        if let Some(at) = stored.ended_us {
-            self.ended.remove(&(at, job.to_owned()));
-        }
-        if stored.result_bytes == 0 && stored.result_files == 0 {
-            self.jobs.remove(job);
-        }
-        logs
     }
 
     /// Forgets one result file of a job.
@@ -209,63 +169,19 @@ impl Storage {
         self.limits.user_results.unwrap_or(space / 2)
     }
 
-    fn log_shortage(&self, owner: &str, bytes: u64) -> Option<Shortage> {
-        if disk_bytes(bytes).saturating_add(BLOCK_OVERHEAD) > self.disk.database {
-            Some(Shortage::Disk)
+    /// Returns why a user's block of log lines has no room. Its job has stored `job_bytes` so far.
+    pub(super) fn log_shortage(&self, owner: &str, job_bytes: u64, bytes: u64) -> Option<LogShortage> {
+        if job_bytes.saturating_add(bytes) > self.limits.job_logs {
+            Some(LogShortage::Job)
+        } else if disk_bytes(bytes).saturating_add(BLOCK_OVERHEAD) > self.disk.database {
+            Some(LogShortage::Disk)
         } else if self.total.logs.saturating_add(bytes) > self.limits.total_logs {
-            Some(Shortage::Total)
+            Some(LogShortage::Total)
         } else if self.of_user(owner).logs.saturating_add(bytes) > self.log_share() {
-            Some(Shortage::User)
+            Some(LogShortage::User)
         } else {
             None
         }
-    }
-
-    /// The oldest ended job of a user that has log lines.
-    fn oldest_logs(&self, owner: &str) -> Option<&str> {
-        let mut ended = self.ended.iter().map(|(_, job)| job.as_str());
-        ended.find(|job| {
-            self.jobs.get(*job).is_some_and(|stored| stored.log_bytes > 0 && stored.owner == owner)
-        })
-    }
-
-    /// The job whose logs go next for those of `owner`. They belong to the user who has most, and never to another one who
-    /// has less than `owner` will have.
-    fn next_to_go(&self, shortage: Shortage, owner: &str, bytes: u64) -> Option<&str> {
-        match shortage {
-            Shortage::User => self.oldest_logs(owner),
-            Shortage::Disk if !self.disk.reusable => None,
-            Shortage::Disk | Shortage::Total => {
-                let own = self.of_user(owner).logs.saturating_add(bytes);
-                let mut users: Vec<(&str, u64)> =
-                    self.users.iter().map(|(user, sizes)| (user.as_str(), sizes.logs)).collect();
-                users.retain(|(user, logs)| *logs >= own || *user == owner);
-                users.sort_by_key(|(_, logs)| Reverse(*logs));
-                users.into_iter().find_map(|(user, _)| self.oldest_logs(user))
-            }
-        }
-    }
-
-    /// Makes room for log lines of a user. Returns the jobs whose logs must be removed for it, or a reason why that does
-    /// not help.
-    pub(super) fn make_log_room(&mut self, owner: &str, bytes: u64) -> (Vec<String>, Result<(), String>) {
-        let mut removed = Vec::new();
-        while let Some(shortage) = self.log_shortage(owner, bytes) {
-            let Some(job) = self.next_to_go(shortage, owner, bytes).map(str::to_owned) else {
-                let why = match shortage {
-                    Shortage::Disk => "the controller's disk is full".to_owned(),
-                    Shortage::Total => "the logs of all jobs have reached `max_total_log_bytes`".to_owned(),
-                    Shortage::User => {
-                        format!("the logs of {owner} have reached {}", size_text(self.log_share()))
-                    }
-                };
-                return (removed, Err(why));
-            };
-            let freed = self.remove(&job, true);
-            self.disk.database = self.disk.database.saturating_add(freed);
-            removed.push(job);
-        }
-        (removed, Ok(()))
     }
 
     /// Takes space of the database for a block of log lines.
@@ -289,10 +205,10 @@ impl Storage {
     /// Returns why a user's result file has no room.
     pub(super) fn result_shortage(&self, owner: &str, bytes: u64) -> Option<String> {
         if bytes > self.disk.results {
-            return Some("the controller's disk is full".to_owned());
+            return Some(LogShortage::Disk.reason().to_owned());
         }
         if self.total.results.saturating_add(bytes) > self.limits.total_results {
-            return Some("the results of all jobs have reached `max_total_result_bytes`".to_owned());
+            return Some("the results of all jobs have reached `max_total_result_bytes`; `splay delete JOB` makes room".to_owned());
         }
         let Sizes { results: own, files, .. } = self.of_user(owner);
         if files * FILE_OVERHEAD > self.disk.results {
@@ -333,74 +249,43 @@ impl Storage {
 mod tests {
     use super::*;
 
-    fn stored(job: &str, owner: &str, ended_us: Option<Micros>, log_bytes: u64) -> StoredJob {
-        StoredJob {
-            job: job.into(),
-            owner: owner.into(),
-            ended_us,
-            log_bytes,
-            result_bytes: 0,
-            result_files: 0,
-        }
+    fn stored(job: &str, owner: &str, log_bytes: u64) -> StoredJob {
+        StoredJob { job: job.into(), owner: owner.into(), log_bytes, result_bytes: 0, result_files: 0 }
     }
 
     #[test]
     fn log_lines_make_the_share_of_results_smaller_before_the_next_look_at_the_disk() {
         const MB: u64 = 1 << 20;
         let mut storage = Storage::new(StorageLimits::default());
-        storage.disk = DiskRoom { database: 60 * MB, reusable: true, results: 60 * MB };
+        storage.disk = DiskRoom { database: 60 * MB, results: 60 * MB };
         storage.take_log_room(20 * MB);
         assert_eq!(storage.result_shortage("ann", 10 * MB), None);
         assert!(storage.result_shortage("ann", 11 * MB).is_some());
     }
 
-    fn storage(total_logs: u64) -> Storage {
-        let mut storage =
-            Storage::new(StorageLimits { total_logs, user_logs: Some(800), ..StorageLimits::default() });
-        for (job, owner, ended, bytes) in [
-            ("ann-1", "ann", Some(10), 100),
-            ("bob-1", "bob", Some(20), 300),
-            ("bob-2", "bob", Some(30), 300),
-            ("bob-3", "bob", None, 100),
+    #[test]
+    fn each_limit_of_logs_is_named_until_a_deletion_makes_room() {
+        let limits = StorageLimits {
+            job_logs: 500,
+            user_logs: Some(800),
+            total_logs: 1000,
+            ..StorageLimits::default()
+        };
+        let mut storage = Storage::new(limits);
+        storage.add(stored("ann-1", "ann", 100));
+        storage.add(stored("bob-1", "bob", 700));
+        for (owner, job_bytes, room, shortage) in [
+            ("ann", 450, 50, LogShortage::Job),
+            ("bob", 0, 100, LogShortage::User),
+            ("ann", 0, 200, LogShortage::Total),
         ] {
-            storage.add(stored(job, owner, ended, bytes));
+            assert_eq!(storage.log_shortage(owner, job_bytes, room), None);
+            assert_eq!(storage.log_shortage(owner, job_bytes, room + 1), Some(shortage));
         }
-        storage
-    }
-
-    #[test]
-    fn the_oldest_logs_of_the_user_with_most_go_first() {
-        let mut storage = storage(900);
-        assert_eq!(storage.make_log_room("ann", 100), (vec![], Ok(())));
-        assert_eq!(storage.make_log_room("ann", 101), (vec!["bob-1".to_owned()], Ok(())));
-        // With these lines ann has more than bob, so her own logs are next.
-        assert_eq!(storage.make_log_room("ann", 401), (vec!["ann-1".to_owned()], Ok(())));
-    }
-
-    #[test]
-    fn a_user_with_much_does_not_cost_one_with_little() {
-        let mut storage = storage(900);
-        let (removed, outcome) = storage.make_log_room("bob", 700);
-        assert_eq!(removed, ["bob-1", "bob-2"]);
-        assert_eq!(outcome, Ok(()));
-        let (removed, outcome) = storage.make_log_room("bob", 701);
-        assert!(removed.is_empty() && outcome.unwrap_err().contains("max_total_log_bytes"));
-    }
-
-    #[test]
-    fn a_user_has_a_limit() {
-        let mut storage = storage(u64::MAX);
-        assert_eq!(storage.make_log_room("bob", 200).0, ["bob-1"]);
-        let (removed, outcome) = storage.make_log_room("bob", 900);
-        assert_eq!((removed.as_slice(), outcome.is_err()), (&["bob-2".to_owned()][..], true));
-    }
-
-    #[test]
-    fn removed_logs_help_only_where_their_space_is_used_again() {
-        let mut storage = storage(u64::MAX);
-        storage.disk = DiskRoom { database: 0, reusable: false, results: 0 };
-        let (removed, outcome) = storage.make_log_room("ann", 1);
-        assert!(removed.is_empty() && outcome.unwrap_err().contains("disk is full"));
+        storage.remove("bob-1");
+        assert_eq!(storage.log_shortage("bob", 0, 500), None);
+        storage.disk = DiskRoom { database: 0, results: 0 };
+        assert_eq!(storage.log_shortage("ann", 0, 1), Some(LogShortage::Disk));
         assert!(storage.result_shortage("ann", 1).unwrap().contains("disk is full"));
     }
 
@@ -408,14 +293,14 @@ mod tests {
     fn results_have_a_total_and_a_quota() {
         let limits = StorageLimits { total_results: 1000, ..StorageLimits::default() };
         let mut storage = Storage::new(limits);
-        storage.add(StoredJob { result_bytes: 400, ..stored("j", "ann", None, 0) });
+        storage.add(StoredJob { result_bytes: 400, ..stored("j", "ann", 0) });
         assert_eq!(storage.result_shortage("ann", 100), None);
         assert!(storage.result_shortage("ann", 101).unwrap().starts_with("the results of ann take 400"));
         assert_eq!(storage.result_shortage("bob", 500), None);
-        storage.add(StoredJob { result_bytes: 300, ..stored("k", "bob", None, 0) });
-        storage.add(StoredJob { result_bytes: 200, ..stored("l", "eve", None, 0) });
+        storage.add(StoredJob { result_bytes: 300, ..stored("k", "bob", 0) });
+        storage.add(StoredJob { result_bytes: 200, ..stored("l", "eve", 0) });
         assert!(storage.result_shortage("eve", 101).unwrap().contains("max_total_result_bytes"));
-        storage.remove("j", false);
+        storage.remove("j");
         assert_eq!(storage.result_shortage("eve", 101), None);
         storage.rename_user("bob", "bob (removed)");
         assert_eq!(storage.result_shortage("bob", 500), None, "a new user of the same name");
@@ -427,12 +312,11 @@ mod tests {
         storage.disk.results = 10 * FILE_OVERHEAD;
         for job in ["j", "k"] {
             assert_eq!(storage.result_shortage("ann", 0), None);
-            storage.add(StoredJob { result_files: 6, ..stored(job, "ann", Some(1), 0) });
-            storage.remove(job, true);
+            storage.add(StoredJob { result_files: 6, ..stored(job, "ann", 0) });
         }
         assert!(storage.result_shortage("ann", 0).unwrap().starts_with("ann has 12 result files"));
         assert_eq!(storage.result_shortage("bob", 0), None);
-        storage.remove("j", false);
+        storage.remove("j");
         assert_eq!(storage.result_shortage("ann", 0), None);
     }
 }

@@ -17,13 +17,15 @@ pub struct UserRow {
     pub password: String,
 }
 
-/// Purpose of a token; it decides how the token ends.
+/// Purpose of a token; it decides what the token may do, and how it ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenKind {
     /// Token of a login; a logout ends it.
     Session,
     /// Token for programs.
     Api,
+    /// Token that can only read the metrics.
+    Metrics,
 }
 
 impl TokenKind {
@@ -31,7 +33,16 @@ impl TokenKind {
         match self {
             TokenKind::Session => "session",
             TokenKind::Api => "api",
+            TokenKind::Metrics => "metrics",
         }
+    }
+
+    fn read(row: &AnyRow, column: usize) -> Result<TokenKind> {
+        let name: String = row.try_get(column)?;
+        let mut kinds = [TokenKind::Session, TokenKind::Api, TokenKind::Metrics].into_iter();
+        kinds
+            .find(|kind| kind.name() == name)
+            .ok_or_else(|| StoreError::Record("tokens", format!("the kind `{name}`")))
     }
 }
 
@@ -99,6 +110,7 @@ fn token(row: &AnyRow) -> Result<Token> {
         user: row.try_get(2)?,
         created_at: seconds(row, 3)?,
         expires_at: seconds(row, 4)?,
+        metrics_only: TokenKind::read(row, 5)? == TokenKind::Metrics,
     })
 }
 
@@ -176,15 +188,16 @@ impl Store {
                     JOIN users ON users.name = tokens.user_name WHERE tokens.hash = $1 AND tokens.expires_us > $2";
         let query = sqlx::query(text).bind(hash.to_owned()).bind(now as i64);
         let Some(row) = query.fetch_optional(&self.read).await? else { return Ok(None) };
+        let kind = TokenKind::read(&row, 8)?;
         let token = Token {
             id: row.try_get(4)?,
             name: row.try_get(5)?,
             user: row.try_get(0)?,
             created_at: seconds(&row, 6)?,
             expires_at: seconds(&row, 7)?,
+            metrics_only: kind == TokenKind::Metrics,
         };
-        let is_session = row.try_get::<String, _>(8)? == TokenKind::Session.name();
-        Ok(Some((user(&row)?.user, token, if is_session { TokenKind::Session } else { TokenKind::Api })))
+        Ok(Some((user(&row)?.user, token, kind)))
     }
 
     /// Gives a token a later end, in seconds since 1970.
@@ -195,8 +208,8 @@ impl Store {
 
     /// Returns the API tokens of one user, or of all users.
     pub async fn tokens(&self, user: Option<&str>) -> Result<Vec<Token>> {
-        let text = "SELECT id, name, user_name, created_us, expires_us FROM tokens \
-                    WHERE kind = 'api' AND (user_name = $1 OR $1 = '') ORDER BY created_us, id";
+        let text = "SELECT id, name, user_name, created_us, expires_us, kind FROM tokens \
+                    WHERE kind <> 'session' AND (user_name = $1 OR $1 = '') ORDER BY created_us, id";
         let query = sqlx::query(text).bind(user.unwrap_or("").to_owned());
         query.fetch_all(&self.read).await?.iter().map(token).collect()
     }

@@ -7,8 +7,8 @@ use sqlx::Row as _;
 use sqlx::any::AnyRow;
 
 use super::job_pages::submitted_us;
-use super::{Result, Store, Value, number, parse_form, set_aside, text};
-use crate::state::{FinishedJob, Job, Micros, StoredJob};
+use super::{Result, Store, Value, number, parse_form, parse_record, set_aside, text};
+use crate::state::{FinishedJob, Job, JobProgress, Micros, StoredJob};
 use crate::stored::{StoredJobState, StoredSummary, to_json};
 
 pub(super) fn row(job: &FinishedJob) -> Vec<Value> {
@@ -78,20 +78,30 @@ impl Store {
 
     /// Returns the ended jobs that have logs or results.
     pub async fn stored_jobs(&self) -> Result<Vec<StoredJob>> {
-        let text = "SELECT job, owner, ended_us, log_bytes, result_bytes, files FROM \
+        let text = "SELECT job, owner, log_bytes, result_bytes, files FROM \
                     (SELECT *, (SELECT COUNT(*) FROM results WHERE results.job = finished_jobs.job AND missing = '') AS files \
                     FROM finished_jobs WHERE removed_us = 0) AS kept WHERE log_bytes + result_bytes + files > 0";
         let job = |row: &AnyRow| {
             Ok(StoredJob {
                 job: row.try_get(0)?,
                 owner: row.try_get(1)?,
-                ended_us: Some(row.try_get::<i64, _>(2)? as u64),
-                log_bytes: row.try_get::<i64, _>(3)? as u64,
-                result_bytes: row.try_get::<i64, _>(4)? as u64,
-                result_files: row.try_get::<i64, _>(5)? as u64,
+                log_bytes: row.try_get::<i64, _>(2)? as u64,
+                result_bytes: row.try_get::<i64, _>(3)? as u64,
+                result_files: row.try_get::<i64, _>(4)? as u64,
             })
         };
         sqlx::query(text).fetch_all(&self.read).await?.iter().map(job).collect()
+    }
+
+    /// Returns the jobs that [have unfetched data](JobProgress::has_unfetched_data).
+    pub async fn unfetched_jobs(&self) -> Result<Vec<String>> {
+        let mut jobs = Vec::new();
+        for row in sqlx::query("SELECT job, data FROM job_states ORDER BY job").fetch_all(&self.read).await? {
+            if parse_record::<JobProgress>("job_states", row.try_get(1)?)?.has_unfetched_data() {
+                jobs.push(row.try_get(0)?);
+            }
+        }
+        Ok(jobs)
     }
 
     /// Returns a job, ended or not.

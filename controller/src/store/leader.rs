@@ -15,8 +15,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use sqlx::{Connection as _, PgConnection, Row as _};
 
-use super::pool::postgres_options;
-use super::{Result, Store, StoreError};
+use super::{Result, Store, StoreError, postgres};
 
 /// Key of the leader's lock.
 const LEADER_LOCK_KEY: i64 = 7_305_804_386;
@@ -170,7 +169,7 @@ impl Store {
     }
 
     async fn take_lock_and_term(&self, url: &str) -> Result<Option<Leadership>> {
-        let mut connection = PgConnection::connect_with(&postgres_options(url)?).await?;
+        let mut connection = PgConnection::connect_with(&postgres::options(url)?).await?;
         detect_dead_client(&mut connection).await?;
         let query = sqlx::query("SELECT pg_try_advisory_lock($1)").bind(LEADER_LOCK_KEY);
         let acquired: bool = query.fetch_one(&mut connection).await?.try_get(0)?;

@@ -5,7 +5,6 @@
 
 use sqlx::Row as _;
 
-use super::pool::Connection;
 use super::{Result, Store};
 
 /// Sender and time span of a block.
@@ -27,14 +26,6 @@ pub struct BlockInfo {
 
 /// Compressed lines.
 pub type Block = Vec<u8>;
-
-/// Removes the log lines of a job, which stays.
-pub(super) async fn remove(connection: &mut Connection, job: &str) -> Result<()> {
-    for text in ["DELETE FROM logs WHERE job = $1", "UPDATE finished_jobs SET log_bytes = 0 WHERE job = $1"] {
-        sqlx::query(text).bind(job.to_owned()).execute(&mut *connection).await?;
-    }
-    Ok(())
-}
 
 impl Store {
     /// Returns the blocks of a job's log, by splayd and report.

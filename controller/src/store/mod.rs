@@ -22,6 +22,7 @@ mod leader;
 mod logs;
 mod owners;
 mod pool;
+mod postgres;
 mod results;
 mod rows;
 mod settings;
@@ -48,6 +49,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use splay_protocol::api::{JobEvent, NativeLib, SplaydChange, SplaydState};
 use splay_protocol::session::{CounterRow, InstanceView, LogBatch, ResultPart};
+pub use sqlite::file_url;
 use sqlx::any::{AnyArguments, AnyRow};
 use sqlx::{Any, Executor as _, Row as _};
 pub use submissions::{KeptFile, KeptJob, kept_files, record_bytes};
@@ -64,6 +66,12 @@ pub enum StoreError {
     /// The database cannot be opened, or its address is not valid.
     #[error("open the database {0}: {1}")]
     Open(String, sqlx::Error),
+    /// PostgreSQL's server has no TLS, or the wrong certificate.
+    #[error(
+        "open the database {0}: its server cannot be verified: {1}; name its certificate authority with \
+         `?sslrootcert=FILE` in the URL, or choose another `sslmode` there"
+    )]
+    Unverified(String, sqlx::Error),
     /// A statement failed.
     #[error("database: {0}")]
     Statement(sqlx::Error),
@@ -113,8 +121,6 @@ const MIGRATIONS: [&str; 11] = [
     include_str!("../../migrations/0011_settings.sql"),
 ];
 
-const WAIT_FOR_LOCKS: &str = "PRAGMA busy_timeout = 10000";
-
 /// The database. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Store {
@@ -150,8 +156,6 @@ pub struct Commit {
     pub finished: Vec<FinishedJob>,
     /// Jobs whose logs and results are removed.
     pub removed: Vec<String>,
-    /// Jobs whose logs alone are removed.
-    pub removed_logs: Vec<String>,
     /// Jobs that are removed altogether.
     pub forgotten: Vec<String>,
     /// Splayds whose state has changed.
@@ -170,7 +174,6 @@ impl Commit {
             && self.views.is_empty()
             && self.finished.is_empty()
             && self.removed.is_empty()
-            && self.removed_logs.is_empty()
             && self.forgotten.is_empty()
             && self.availability.is_empty()
     }
@@ -192,7 +195,13 @@ impl Store {
     async fn connect_with(url: &str, is_remote: bool) -> Result<Store> {
         let postgres = url.starts_with("postgres:") || url.starts_with("postgresql:");
         let seen = url_without_password(url);
-        let failed = |error| StoreError::Open(seen.clone(), error);
+        let failed = |error: sqlx::Error| {
+            if postgres && postgres::is_tls_failure(&error) {
+                StoreError::Unverified(seen.clone(), error)
+            } else {
+                StoreError::Open(seen.clone(), error)
+            }
+        };
         let pool = |connections: u32| {
             if postgres {
                 Pool::postgres(url, connections)
@@ -214,7 +223,7 @@ impl Store {
 
     /// Opens an SQLite file.
     pub async fn open_file(path: &Path) -> Result<Store> {
-        Store::open(&format!("sqlite:{}?mode=rwc", path.display())).await
+        Store::open(&file_url(path)).await
     }
 
     async fn migrate(&self) -> Result<()> {
@@ -251,8 +260,7 @@ impl Store {
 
     /// Writes a snapshot of the SQLite database to a new file.
     pub async fn copy_to(&self, path: &Path) -> Result<()> {
-        let name = path.display().to_string().replace('\'', "''");
-        sqlx::query(sqlx::AssertSqlSafe(format!("VACUUM INTO '{name}'"))).execute(&self.read).await?;
+        sqlx::query("VACUUM INTO $1").bind(path.display().to_string()).execute(&self.read).await?;
         Ok(())
     }
 
@@ -293,10 +301,6 @@ impl Store {
     pub async fn commit(&self, commit: &Commit) -> Result<()> {
         let mut transaction = self.begin().await?;
         let connection: &mut Connection = &mut transaction;
-        // The space of removed lines is used for the new ones.
-        for job in &commit.removed_logs {
-            logs::remove(connection, job).await?;
-        }
         let changes = &commit.changes;
         let rows = changes
             .splayds
@@ -335,8 +339,7 @@ impl Store {
             ]
         };
         let columns = ["job", "splayd", "sequence", "first_us", "last_us", "line_count", "arrival", "data"];
-        let logs = commit.logs.iter().filter(|(.., batch)| !commit.removed_logs.contains(&batch.job));
-        upsert(connection, "logs", &columns, 3, logs.map(block).collect()).await?;
+        upsert(connection, "logs", &columns, 3, commit.logs.iter().map(block).collect()).await?;
         results::store_parts(connection, &commit.parts).await?;
         results::store_rows(connection, &commit.results).await?;
         counters::add(connection, &commit.counters).await?;

@@ -11,19 +11,14 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use sqlx::any::{AnyQueryResult, AnyRow, AnyStatement, AnyTypeInfo};
 use sqlx::pool::PoolConnection;
-use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
+use sqlx::postgres::PgPoolOptions;
 use sqlx::sqlite::SqlitePoolOptions;
 use sqlx::{
     Any, Either, Error, Execute, Executor, PgPool, Postgres, SqlSafeStr as _, SqlStr, Sqlite, SqlitePool,
 };
 use sqlx_core::any::AnyConnectionBackend;
 
-use super::sqlite;
-
-/// The parameter only affects floating-point numbers that are sent as text, and sqlx asks for binary ones.
-pub(super) fn postgres_options(url: &str) -> Result<PgConnectOptions, Error> {
-    Ok(url.parse::<PgConnectOptions>()?.extra_float_digits(None))
-}
+use super::{postgres, sqlite};
 
 #[derive(Debug, Clone)]
 pub(super) enum Pool {
@@ -35,7 +30,7 @@ impl Pool {
     /// Doesn't connect yet.
     pub fn postgres(url: &str, connections: u32) -> Result<Pool, Error> {
         let options = PgPoolOptions::new().max_connections(connections);
-        Ok(Pool::Postgres(options.connect_lazy_with(postgres_options(url)?)))
+        Ok(Pool::Postgres(options.connect_lazy_with(postgres::options(url)?)))
     }
 
     /// Doesn't connect yet.
@@ -47,6 +42,8 @@ impl Pool {
         }
         let options = SqlitePoolOptions::new()
             .max_connections(connections)
+            // Whoever has the connection may be waiting for a lock.
+            .acquire_timeout(sqlite::LOCK_TIMEOUT)
             .after_connect(move |connection, _| sqlite::configure(connection, is_remote).boxed());
         Ok(Pool::Sqlite(options.connect_lazy_with(url.parse()?)))
     }

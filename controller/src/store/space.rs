@@ -2,7 +2,7 @@
 
 use sqlx::{AssertSqlSafe, Executor as _, Row as _};
 
-use super::{Result, Store, WAIT_FOR_LOCKS};
+use super::{Result, Store, sqlite};
 
 /// The defaults of SQLite.
 const PAGE_BYTES: u64 = 4096;
@@ -27,10 +27,13 @@ impl Store {
         }
         let Ok(mut connection) = self.write.acquire().await else { return };
         // A backup reads for minutes, and no change must wait for it.
-        for statement in ["PRAGMA busy_timeout = 0", "PRAGMA wal_checkpoint(TRUNCATE)", WAIT_FOR_LOCKS] {
+        for statement in ["PRAGMA busy_timeout = 0", "PRAGMA wal_checkpoint(TRUNCATE)"] {
             if let Err(error) = connection.execute(statement).await {
                 tracing::debug!("{statement}: {error}");
             }
+        }
+        if let Err(error) = connection.execute(sqlite::wait_for_locks()).await {
+            tracing::debug!("busy_timeout: {error}");
         }
     }
 

@@ -3,11 +3,32 @@
 //! SQLite rolls such a transaction back by itself, and sqlx goes on counting it as open. sqlx would make savepoints of all later
 //! transactions, and after one more rollback none of them would reach the disk.
 
+use std::path::Path;
+use std::time::Duration;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use splay_drivers::system::file_system::FileSystem;
 use sqlx::sqlite::SqliteConnectOptions;
-use sqlx::{Error, Executor as _, SqliteConnection};
+use sqlx::{AssertSqlSafe, Error, Executor as _, SqliteConnection};
 
 use super::pool::{Pool, Transaction};
+
+/// A change waits this long for another process's lock. A backup can hold one for minutes.
+pub(super) const LOCK_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// The characters of a path that a URL has to escape.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
+
+/// The URL of a database in this file, which is created if it's missing.
+pub fn file_url(path: &Path) -> String {
+    // SQLite would take a relative path that begins with `file:` for a URL of its own.
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    format!("sqlite://{}?mode=rwc", percent_encode(path.as_os_str().as_encoded_bytes(), ESCAPED))
+}
+
+pub(super) fn wait_for_locks() -> AssertSqlSafe<String> {
+    AssertSqlSafe(format!("PRAGMA busy_timeout = {}", LOCK_TIMEOUT.as_millis()))
+}
 
 /// Whether the URL names an SQLite file on a network file system.
 pub(super) fn is_remote(url: &str) -> bool {
@@ -25,11 +46,10 @@ pub(super) async fn configure(connection: &mut SqliteConnection, is_remote: bool
             Err(Error::Database(error)) if error.code().as_deref() == Some("5") => {}
             result => result.map(drop)?,
         }
-        // With a rollback journal, a commit waits for all readers, and a backup reads for minutes.
-        connection.execute("PRAGMA busy_timeout = 3600000").await?;
-    } else {
+    }
+    connection.execute(wait_for_locks()).await?;
+    if !is_remote {
         connection.execute("PRAGMA journal_mode = WAL").await?;
-        connection.execute(super::WAIT_FOR_LOCKS).await?;
     }
     // A commit must be on disk before the controller acknowledges a report.
     connection.execute("PRAGMA synchronous = FULL").await.map(drop)
@@ -57,6 +77,18 @@ mod tests {
     use crate::store::Store;
 
     #[tokio::test]
+    async fn a_database_and_its_copy_are_in_the_folder_of_any_name() {
+        let parent = tempfile::tempdir().unwrap();
+        for name in ["run%20one", "why?mode=ro", "a#b", "it's \"so\"", "donne\u{301}es", "a b\\c", "100%"] {
+            let folder = parent.path().join(name);
+            std::fs::create_dir(&folder).unwrap();
+            let store = Store::open_file(&folder.join("test.db")).await.unwrap();
+            store.copy_to(&folder.join("copy.db")).await.unwrap();
+            assert!(folder.join("test.db").exists() && folder.join("copy.db").exists(), "{name}");
+        }
+    }
+
+    #[tokio::test]
     async fn changes_are_stored_after_sqlite_has_rolled_back_by_itself() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::open_file(&folder.path().join("test.db")).await.unwrap();
@@ -79,7 +111,7 @@ mod tests {
             std::fs::copy(path(from), path(to)).unwrap();
         }
         for name in ["killed", "live"] {
-            let store = Store::connect_with(&format!("sqlite:{}", path(name).display()), true).await.unwrap();
+            let store = Store::connect_with(&super::file_url(&path(name)), true).await.unwrap();
             assert_eq!(store.blacklist().await.unwrap(), ["host"]);
             store.set_blacklist(Vec::new()).await.unwrap();
             assert!(!path("killed-wal").exists() && !path("killed-shm").exists());

@@ -1,8 +1,12 @@
 //! Jobs and their instances.
 
 use serde::{Deserialize, Serialize};
-use splay_protocol::api::{FileInfo, InstanceState, JobCheck, JobState, JobSummary, LogsInfo, Verdict};
+use splay_protocol::api::{
+    FileInfo, InstanceState, JobCheck, JobState, JobSummary, LogShortage, LogsInfo, Verdict,
+};
 use splay_protocol::session::{Ending, EtcdAccess, OwnEnd, UsageTotals};
+
+use super::form::Optional;
 
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "JobState", rename_all = "snake_case")]
@@ -81,7 +85,18 @@ pub struct StoredLogsInfo {
     lines: u64,
     stored_bytes: u64,
     cut_lines: u64,
+    #[serde(with = "Optional::<StoredLogShortage>", skip_serializing_if = "Option::is_none")]
+    shortage: Option<LogShortage>,
     dropped_lines: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "LogShortage", rename_all = "snake_case")]
+pub enum StoredLogShortage {
+    Job,
+    User,
+    Total,
+    Disk,
 }
 
 #[derive(Serialize, Deserialize)]

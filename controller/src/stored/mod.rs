@@ -9,18 +9,18 @@ mod splayd;
 mod submission;
 
 use serde::{Deserializer, Serializer};
-use splay_protocol::api::{FileInfo, JobCheck, JobEvent, JobState, JobSummary, SplaydState};
+use splay_protocol::api::{FileInfo, JobCheck, JobEvent, JobState, JobSummary, LogShortage, SplaydState};
 use splay_protocol::session::{Ending, EtcdAccess, OwnEnd, UsageTotals};
 use splay_protocol::submission::Near;
 use splay_protocol::submission::Submission;
 
 pub use event::StoredEvent;
 pub use form::{Form, List, Optional, from_json, to_json};
-use job::StoredOwnEnd;
 pub use job::{
     StoredCheck, StoredEnding, StoredEtcdAccess, StoredFile, StoredInstanceState, StoredJobState,
     StoredLogsInfo, StoredSummary, StoredUsage, StoredVerdict,
 };
+use job::{StoredLogShortage, StoredOwnEnd};
 pub use splayd::{StoredSplaydInfo, StoredSplaydState};
 use submission::StoredNear;
 pub use submission::StoredSubmission;
@@ -46,6 +46,7 @@ forms! {
     StoredEvent => JobEvent;
     StoredFile => FileInfo;
     StoredJobState => JobState;
+    StoredLogShortage => LogShortage;
     StoredNear => Near;
     StoredOwnEnd => OwnEnd;
     StoredSplaydState => SplaydState;

@@ -10,7 +10,7 @@ leave_room() { # KiB
   sleep 1.2
 }
 
-# Jobs that wait keep their files, and ended ones give them up.
+# Jobs keep their files until they are deleted.
 try_submitted_files() {
   local waiting
   truncate -s 3G huge.bin
@@ -20,6 +20,8 @@ try_submitted_files() {
   make_input 4000000
   refused 'the submissions of mal take' submit hi.lua --file input.bin
   mal_kills "$waiting"
+  refused 'splay delete JOB' submit hi.lua --file input.bin
+  mal delete "$waiting" >/dev/null
   mal_kills "$(mal_submits hi.lua --file input.bin --at 2100-01-01)"
   refused 'was deleted' resubmit "$waiting"
 }
@@ -85,7 +87,7 @@ try_history_and_view_growth_after_submission() {
 
 try_logs__including_samples() {
   mal_runs logs -n 2
-  must_say 'the logs of mal have reached' mal job "$id"
+  must_say 'logs have reached .max_user_log_bytes' mal job "$id"
   mal delete "$id" >/dev/null
 }
 
@@ -188,6 +190,7 @@ try_SQLite_write_ahead_log() {
   for _ in $(seq 10); do
     make_input 7000000
     mal_uploads --fail >/dev/null || fail "the write-ahead log takes the room of submissions"
+    mal_deletes_all
     val_submits
   done
   (($(stat --format %s data/controller.db-wal) <= 64 * 2 ** 20)) || fail "the write-ahead log has no bound"

@@ -6,6 +6,7 @@ try_file_cache() {
   for _ in $(seq 5); do
     make_input 2500000
     mal submit hi.lua --file input.bin --splayd one --wait -q >refused 2>&1 || fail "the cache does not give way: $(cat refused)"
+    mal_deletes_all
     val_submits
   done
 }
@@ -14,6 +15,7 @@ try_job_input_files() {
   has_small_disks || return 0
   make_input 7000000
   refused "no room for the job's files" submit hi.lua --file input.bin --splayd one --wait --strict
+  mal_deletes_all
   mkdir tiny
   head -c 10000 /dev/urandom | split --bytes 5 --suffix-length 3 - tiny/
   refused "no room for the job's files" submit hi.lua --file tiny --splayd one --wait --strict

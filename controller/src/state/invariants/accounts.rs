@@ -12,7 +12,6 @@ impl State {
     /// Returns the number of entries in the accounts.
     pub(super) fn check_accounts(&self) -> usize {
         check_sums(&self.storage);
-        check_ended(&self.storage);
         self.check_accounts_of_jobs();
         self.check_quotas();
         let mut entries = self.storage.jobs.len();
@@ -34,8 +33,7 @@ impl State {
             let progress = &job.progress;
             let stored = self.storage.jobs.get(id);
             let charged = stored.map_or([0; 3], |job| [job.log_bytes, job.result_bytes, job.result_files]);
-            // An unfinished job is charged what it has stored. The logs of an ended one leave the account a moment
-            // before the job learns of it.
+            // An unfinished job is charged what it has stored.
             let has = [progress.kept_log_bytes(), progress.result_bytes, progress.result_files];
             assert!(
                 progress.state.is_final() || charged == has,
@@ -95,25 +93,6 @@ fn check_sums(storage: &Storage) {
         assert!(
             charged == sizes,
             "invariant `storage sums`: {user} is charged {charged:?} for jobs of {sizes:?}"
-        );
-    }
-}
-
-fn check_ended(storage: &Storage) {
-    // `ended` lists each ended job that has logs, or they could never make room for newer ones.
-    for (id, job) in storage.jobs.iter().filter(|(_, job)| job.log_bytes > 0) {
-        assert!(
-            job.ended_us.is_none_or(|at| storage.ended.contains(&(at, id.clone()))),
-            "invariant `ended index`: job {id} has logs and ended at {:?}, but isn't listed",
-            job.ended_us
-        );
-    }
-    // It lists no other job, or a running job could lose its logs.
-    for (at, id) in &storage.ended {
-        let ended = storage.jobs.get(id).and_then(|job| job.ended_us);
-        assert!(
-            ended.is_some(),
-            "invariant `ended index`: job {id} is listed at {at}, but has no ended account"
         );
     }
 }

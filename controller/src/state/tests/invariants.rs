@@ -4,6 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use proptest::prelude::*;
 use serde_bytes::ByteBuf;
+use splay_protocol::api::{Fetched, LogShortage};
 use splay_protocol::session::{LogBatch, ResultPart};
 
 use super::*;
@@ -51,7 +52,7 @@ fn host<'a>(state: &'a mut State, id: &str) -> &'a mut Host {
 
 fn more_data(log_bytes: u64, result_bytes: u64) -> StoredJob {
     let (job, owner) = ("old".into(), "ann".into());
-    StoredJob { job, owner, ended_us: Some(1), log_bytes, result_bytes, result_files: 0 }
+    StoredJob { job, owner, log_bytes, result_bytes, result_files: 0 }
 }
 
 /// Each invariant, with a way to break it in [`busy_testbed`].
@@ -83,8 +84,6 @@ const CORRUPTIONS: &[(&str, fn(&mut State))] = &[
     }),
     ("storage sums", |state| state.storage.total.logs -= 1),
     ("storage sums", |state| state.storage.users.clear()),
-    ("ended index", |state| state.storage.ended.clear()),
-    ("ended index", |state| state.storage.ended.extend([(0, "runs".into())])),
     ("job accounts", |state| job(state, "runs").progress.result_files += 1),
     ("removed data is free", |state| job(state, "over").progress.logs_removed_us = Some(0)),
     ("quotas", |state| job(state, "over").progress.logs.stored_bytes = 1001),
@@ -184,13 +183,36 @@ fn a_splayd_that_is_asked_again_loses_its_old_positions() {
 }
 
 #[test]
-fn late_logs_leave_the_account_with_the_rest_of_their_job() {
+fn logs_beyond_a_quota_cost_no_other_job_anything() {
     let mut sim = busy_testbed();
     sim.state.storage.limits.user_logs = Some(25);
-    // They displace the earlier logs of their own job.
-    sim.report("s1", sim.now, logs("over", 10));
-    sim.apply(Input::RemoveLogs("over".into()));
-    assert_eq!(sim.state.storage.total.logs, 10);
+    sim.report("s1", sim.now, logs("runs", 10));
+    let [over, runs] = ["over", "runs"].map(|id| &sim.state.jobs()[id].progress);
+    assert_eq!((over.kept_log_bytes(), over.logs.shortage), (10, None));
+    assert_eq!(
+        (runs.kept_log_bytes(), runs.logs.cut_lines, runs.logs.shortage),
+        (10, 1, Some(LogShortage::User))
+    );
+}
+
+#[test]
+fn data_is_unfetched_until_a_client_has_each_part_and_again_when_more_arrives() {
+    let mut sim = busy_testbed();
+    let is_unfetched = |sim: &Simulation, id: &str| sim.state.jobs()[id].progress.has_unfetched_data();
+    let fetch = |sim: &mut Simulation, log, results| {
+        sim.apply(Input::Fetched("runs".into(), Fetched { log, results }))
+    };
+    assert!(is_unfetched(&sim, "over") && !is_unfetched(&sim, "waits"));
+    sim.report("s1", sim.now, result("runs", sim.positions("s1")[0], 500));
+    sim.finish("runs");
+    fetch(&mut sim, true, false);
+    assert!(is_unfetched(&sim, "runs"));
+    fetch(&mut sim, false, true);
+    assert!(!is_unfetched(&sim, "runs"));
+    sim.report("s1", sim.now, logs("runs", 10));
+    assert!(is_unfetched(&sim, "runs"));
+    sim.apply(Input::Remove { job: "runs".into(), why: String::new() });
+    assert!(!is_unfetched(&sim, "runs"));
 }
 
 #[test]

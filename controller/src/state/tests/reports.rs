@@ -80,7 +80,7 @@ fn result_files_without_room_are_left_out_and_told() {
         let (job, path, data) = ("j".into(), path.into(), ByteBuf::from(vec![0; length]));
         Event::Result(ResultPart { job, position, path, offset, survived: 0, total_bytes, data })
     };
-    let room = |results| Input::DiskRoom(DiskRoom { database: 1000, reusable: true, results });
+    let room = |results| Input::DiskRoom(DiskRoom { database: 1000, results });
     sim.apply(room(1000));
     let now = sim.now;
     sim.report("s1", now, part(1, "whole", 0, 300, 300));
@@ -97,8 +97,8 @@ fn result_files_without_room_are_left_out_and_told() {
     assert_eq!(
         notes,
         [
-            "result file `large` of instance 1 is not stored: the controller's disk is full (its splayd was asked to offer it again)",
-            "result file `8` of instance 2 is not stored: the controller's disk is full (its splayd was asked to offer it again); 10 files are left out so far"
+            "result file `large` of instance 1 is not stored: the controller's disk is full; `splay delete JOB` makes room (its splayd was asked to offer it again)",
+            "result file `8` of instance 2 is not stored: the controller's disk is full; `splay delete JOB` makes room (its splayd was asked to offer it again); 10 files are left out so far"
         ]
     );
 }
@@ -106,7 +106,7 @@ fn result_files_without_room_are_left_out_and_told() {
 #[test]
 fn a_job_has_a_bounded_number_of_result_files_and_of_missing_ones_by_name() {
     let mut sim = running();
-    sim.apply(Input::DiskRoom(DiskRoom { database: u64::MAX, reusable: true, results: 40 << 10 }));
+    sim.apply(Input::DiskRoom(DiskRoom { database: u64::MAX, results: 40 << 10 }));
     let mut named = 0;
     for number in 0..1020 {
         let (job, path, data) = ("j".into(), number.to_string(), ByteBuf::new());
@@ -131,7 +131,7 @@ fn a_job_has_a_bounded_number_of_result_files_and_of_missing_ones_by_name() {
 #[test]
 fn a_full_history_keeps_only_changes_of_state() {
     let mut sim = running();
-    sim.apply(Input::DiskRoom(DiskRoom { database: 0, reusable: true, results: 0 }));
+    sim.apply(Input::DiskRoom(DiskRoom { database: 0, results: 0 }));
     for _ in 0..2000 {
         let dropped = LogsDropped { job: "j".into(), lines: 1, bytes: 1, disk_full: 1 };
         sim.report("s1", sim.now, Event::LogsDropped(dropped));
@@ -398,11 +398,14 @@ fn the_histories_and_views_of_a_user_share_half_of_the_room() {
     jobs.iter().for_each(|job| sim.submit(job, ask(1)));
     sim.apply(Input::Submit(Box::new(JobSpec { owner: "bob".into(), ..spec("bobs", ask(1)) }), None));
     sim.sleep(2.0);
-    sim.apply(Input::DiskRoom(DiskRoom { database: 4_000_000, reusable: true, results: 0 }));
+    sim.apply(Input::DiskRoom(DiskRoom { database: 4_000_000, results: 0 }));
     // Returns how many of 100 notes of 10 kB are kept.
     let write = |sim: &mut Simulation, job: &str| {
         sim.events.clear();
-        (0..100).for_each(|_| sim.apply(Input::Note { job: job.into(), text: "x".repeat(10_000) }));
+        for _ in 0..100 {
+            sim.state.add_event(sim.now, job, JobEventKind::Note { text: "x".repeat(10_000) });
+        }
+        sim.settle();
         sim.notes().iter().filter(|note| note.starts_with('x')).count()
     };
     let kept: usize = jobs.iter().map(|job| write(&mut sim, job)).sum();

@@ -87,6 +87,7 @@ mod swarm;
 mod test;
 mod testbed;
 mod testbed_faults;
+mod testbed_folder;
 mod testbed_mishaps;
 mod testbed_network;
 mod testbed_reports;

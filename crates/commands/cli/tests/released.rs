@@ -129,11 +129,8 @@ fn reports_that_a_killed_controller_never_got() {
     let then = expected("killed");
     let address = format!("127.0.0.1:{}", free_ports(1));
     let url = format!("https://{address}");
-    let forever = "[retention]\ndays = 0\njobs = 0\n";
-    workspace.write(
-        "controller.toml",
-        &format!("listen = '{address}'\nurl = '{url}'\ndata = 'controller'\n{forever}"),
-    );
+    workspace
+        .write("controller.toml", &format!("listen = '{address}'\nurl = '{url}'\ndata = 'controller'\n"));
     let _controller = start(&workspace, "splay-controller", &["serve", "--config", "controller.toml"]);
 
     let mut fingerprint = String::new();

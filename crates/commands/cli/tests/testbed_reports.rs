@@ -197,6 +197,8 @@ fn a_full_log_is_a_flaw_only_if_it_loses_samples() {
         json!(["samples were lost: an instance wrote more than max_log_bytes 1000"])
     );
     assert_eq!(summary["status"], 16);
+    let waited = inside(&workspace, 1, "splay submit app.lua -n 1 --max-log 1000 --wait").ended(16);
+    assert!(waited.err.contains("warning: samples were lost"), "{waited:#?}");
     let workspace = program(&format!("{chatter} check.unreachable('late')"));
     submit(&workspace, "-n 1 --max-log 1000").ended(1);
     assert_eq!(fields(&workspace, "violated", "name"), ["late"]);

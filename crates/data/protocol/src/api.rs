@@ -22,7 +22,10 @@ pub use jobs::{
     JobKey, JobState, JobSummary, NO_SEAT, QueuePlace, SeatHolder, Spread, TIME_LIMIT, scheduled_event,
     thread_deaths,
 };
-pub use outcome::{JobEvent, JobEventKind, LogLine, LogsInfo, MissingResult, MissingResults, ResultFile};
+pub use outcome::{
+    Fetched, JobEvent, JobEventKind, LogLine, LogShortage, LogsInfo, MissingResult, MissingResults,
+    ResultFile,
+};
 pub use refusal::{ErrorBody, ErrorCode, ErrorDetail};
 pub use splayds::{
     Blacklist, ChangeSplayd, Health, MachineStatus, NativeLib, NewNativeLib, Splayd, SplaydChange,

@@ -1,6 +1,7 @@
 //! A PostgreSQL server in a temporary folder, on loopback. Without Debian's package `postgresql`
 //! the tests are skipped.
 
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -47,6 +48,21 @@ impl Postgres {
         command.args(arguments).arg(&data).args(after).current_dir(self.folder.path());
         let status = command.stdout(Stdio::null()).status().unwrap();
         assert!(status.success(), "{command:?}");
+    }
+
+    /// Restarts the server with TLS. Both texts are PEM.
+    pub fn use_certificate(&self, certificate: &str, key: &str) {
+        let data = self.folder.path().join("data");
+        let owner = data.metadata().unwrap().uid();
+        for (name, text) in
+            [("server.crt", certificate), ("server.key", key), ("postgresql.auto.conf", "ssl = on\n")]
+        {
+            let path = data.join(name);
+            std::fs::write(&path, text).unwrap();
+            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
+            std::os::unix::fs::chown(&path, Some(owner), None).unwrap();
+        }
+        self.run("pg_ctl", &["-w", "-l", &self.path("log"), "-D"], &["restart"]);
     }
 
     /// Starts PgBouncer in front of the server, with no settings other than addresses and users. Skips the test without it.

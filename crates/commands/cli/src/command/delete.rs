@@ -11,8 +11,8 @@ use crate::testbed::{ControllerArgs, STATUSES};
 /// Delete the logs, results and input files of finished jobs.
 #[derive(Debug, Args)]
 #[command(after_help = format!(
-    "Examples:\n  splay delete j3f0c9a1b2d4\n\nThe job itself is kept, along with its history and \
-     program. Note that `splay resubmit` needs any\nfiles that were sent with --file.\n\n{STATUSES}"
+    "Examples:\n  splay delete j3f0c9a1b2d4\n\nThe job's history and program are kept until \
+     your submissions need the room. Note that\n`splay resubmit` needs any files that were sent with --file.\n\n{STATUSES}"
 ))]
 pub struct DeleteArgs {
     /// Job IDs.

@@ -1,7 +1,7 @@
 //! `splay jobs`, `splay job` and `splay kill`.
 
 use std::fmt::Write as _;
-use std::io::{self, Write as _};
+use std::io::{self, IsTerminal as _, Write as _};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -20,10 +20,11 @@ use splay_report::checks::{Checks, word_of};
 use splay_reporters::instance_set::InstanceSet;
 
 use crate::testbed::client::path_segment;
+use crate::testbed::follow::connection_lost;
 use crate::testbed::outcome::{move_text, outcome_text, reached_state_text, state_text};
-use crate::testbed::table::Table;
+use crate::testbed::table::{Fields, Table, indented};
 use crate::testbed::times::{ago, local_time, now, span};
-use crate::testbed::{ControllerArgs, STATUSES, fetch_job};
+use crate::testbed::{ControllerArgs, STATUSES, fetch_job, print};
 
 /// Longest history in the text output; JSON has all entries.
 const MAX_ROWS: usize = 40;
@@ -169,7 +170,13 @@ pub fn show(args: JobArgs) -> Result<ExitCode, Failure> {
     if args.code {
         let client = args.target.client()?;
         let mut code = client.stream(&format!("/jobs/{}/code", path_segment(&args.id)), &[])?;
-        io::copy(&mut code, &mut io::stdout().lock()).map_err(Failure::Output)?;
+        if io::stdout().is_terminal() {
+            let mut bytes = Vec::new();
+            io::copy(&mut code, &mut bytes).map_err(|error| connection_lost(&client, &error))?;
+            print(&String::from_utf8_lossy(&bytes).replace("\r\n", "\n"))?;
+        } else {
+            io::copy(&mut code, &mut io::stdout().lock()).map_err(Failure::Output)?;
+        }
         return Ok(ExitCode::SUCCESS);
     }
     if args.keys {
@@ -232,7 +239,7 @@ fn checks_table(checks: &Checks) -> String {
     if checks.is_empty() {
         return "the job hasn't reported any checks\n".to_owned();
     }
-    checks.iter().map(|check| format!("{}: {}\n", check.name, check.outcome())).collect()
+    checks.iter().map(|check| indented(&format!("{}: {}", check.name, check.outcome())) + "\n").collect()
 }
 
 fn keys_table(keys: &[JobKey]) -> String {
@@ -266,12 +273,8 @@ fn counters_table(rows: &[JobCounters]) -> String {
 
 fn about(job: &Job, only: Option<&InstanceSet>, all: bool) -> String {
     let summary = &job.summary;
-    let mut text = String::new();
-    let mut field = |name: &str, value: String| {
-        if !value.is_empty() {
-            let _ = writeln!(text, "{name:<11} {value}");
-        }
-    };
+    let mut fields = Fields::default();
+    let mut field = |name: &str, value: String| fields.add(name, value);
     let why = if summary.why.is_empty() { String::new() } else { format!(" ({})", summary.why) };
     field("job", format!("{} {}", summary.id, summary.name));
     field("description", job.submission.description.clone());
@@ -336,16 +339,22 @@ fn about(job: &Job, only: Option<&InstanceSet>, all: bool) -> String {
     }
     let logs = &job.logs;
     let mut lines = format!("{}, {}", counted(logs.lines, "line"), size_text(logs.stored_bytes));
-    for (count, what) in [(logs.cut_lines, "not stored"), (logs.dropped_lines, "lost by splayds")] {
-        if count > 0 {
-            let _ = write!(lines, ", {count} {what}");
-        }
-    }
     if let Some(at) = job.removed_at {
         let _ = write!(lines, "; removed, with the results, on {}", local_time(at));
     }
     field("logs", lines);
-    text + &history(job) + &limits(job) + &instances(job, only, all)
+    field("missing", missing_text(job));
+    fields.into_text() + &history(job) + &limits(job) + &instances(job, only, all)
+}
+
+/// What the controller couldn't store, and why.
+fn missing_text(job: &Job) -> String {
+    let mut lines = job.logs.losses();
+    if let Some(first) = job.missing_results.files.first() {
+        let files = counted(job.missing_results.count, "result file");
+        lines.push(format!("{files} not stored, such as `{}`: {}", first.path, first.why));
+    }
+    lines.join("\n")
 }
 
 /// The verdict, and below it the outcome of each check.
@@ -357,7 +366,7 @@ fn verdict_text(job: &Job) -> String {
     for check in &job.checks {
         let _ = write!(text, "\n{}: {}", check.name, check.outcome);
     }
-    text.replace('\n', &format!("\n{:12}", ""))
+    text
 }
 
 fn format_distribution(spread: Spread) -> String {

@@ -11,9 +11,9 @@ use splay_engines::input::password::read_password;
 use splay_protocol::api::{Health, LoggedIn, Login};
 
 use crate::testbed::client::Client;
-use crate::testbed::sessions::{self, Session, Sessions};
+use crate::testbed::sessions::{self, Session, Sessions, address};
 use crate::testbed::table::Table;
-use crate::testbed::{address, print, times};
+use crate::testbed::{print, times};
 
 const EXAMPLES: &str = "\
 Examples:

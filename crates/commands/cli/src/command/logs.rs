@@ -1,7 +1,7 @@
 //! `splay logs`: lines that a job's instances wrote.
 
 use std::fs::File;
-use std::io::{self, BufRead as _, BufWriter, Write};
+use std::io::{self, BufRead as _, BufWriter, IsTerminal as _, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::testbed::client::{Client, path_segment, retry};
 use crate::testbed::follow::{self, JobUpdate};
 use crate::testbed::lines::LineFormat;
 use crate::testbed::times::parse_past_time;
-use crate::testbed::{ControllerArgs, STATUSES, coloured, fetch_job};
+use crate::testbed::{ControllerArgs, STATUSES, coloured, fetch_job, fetched};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -130,6 +130,7 @@ pub fn execute(args: LogsArgs) -> Result<ExitCode, Failure> {
         width: job.summary.instances.to_string().len(),
         started_at: job.summary.started_at,
         clock: args.clock,
+        is_for_terminal: args.output.is_none() && io::stdout().is_terminal(),
         coloured: args.output.is_none() && coloured(),
         json: args.target.json,
     };
@@ -156,6 +157,9 @@ pub fn execute(args: LogsArgs) -> Result<ExitCode, Failure> {
         // The reports can be as large as the log, so a request for a few lines doesn't fetch them.
         if query.is_empty() {
             warn_of_overlaps(&client, &job);
+            if job.summary.state.is_final() {
+                fetched::confirm(&client, &args.id, fetched::LOG);
+            }
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -189,6 +193,9 @@ fn follow(
             JobUpdate::ControllerBack => print_status("reconnected to the controller"),
             JobUpdate::LinesEnd => {
                 out.flush()?;
+                if args.query().is_empty() && args.tail.is_none() {
+                    fetched::confirm(&client, &args.id, fetched::LOG);
+                }
                 let (checks, _) = retry(|| checks::fetch(&client, &fetch_job(&client, &args.id)?, None))?;
                 for line in checks.lines() {
                     print_status(&line);

@@ -13,7 +13,7 @@ use splay_model::quantity::{counted, size_text};
 use splay_protocol::api::{ChangeSplayd, Health, MachineStatus, Splayd, SplaydChange, SplaydState};
 
 use crate::testbed::client::{Client, is_temporary, path_segment};
-use crate::testbed::table::Table;
+use crate::testbed::table::{Fields, Table, indented};
 use crate::testbed::times::{ago, local_time, now, span};
 use crate::testbed::{ControllerArgs, STATUSES};
 
@@ -79,7 +79,7 @@ fn other_versions(splayds: &[Splayd], controller: &str) -> String {
     if names.is_empty() {
         return String::new();
     }
-    format!("not the controller's version, {controller}: {}\n", names.join(", "))
+    format!("not the controller's version, {controller}: {}\n", indented(&names.join(", ")))
 }
 
 /// `3h00m behind the controller's`
@@ -96,7 +96,7 @@ fn loopback_addresses(splayds: &[Splayd]) -> String {
     let line = |splayd: &&Splayd| {
         format!(
             "loopback address: {} shares no job with other machines; start it with --address\n",
-            splayd.name
+            indented(&splayd.name)
         )
     };
     local.iter().filter(|_| !others.is_empty()).map(line).collect()
@@ -107,7 +107,7 @@ fn wrong_clocks(splayds: &[Splayd]) -> String {
     let mut text = String::new();
     for splayd in splayds.iter().filter(|splayd| splayd.state == SplaydState::Online) {
         if let Some(ahead) = splayd.status.as_ref().and_then(MachineStatus::wrong_clock) {
-            let _ = writeln!(text, "wrong clock: {} is {}", splayd.name, clock_text(ahead));
+            let _ = writeln!(text, "wrong clock: {} is {}", indented(&splayd.name), clock_text(ahead));
         }
     }
     text
@@ -286,12 +286,8 @@ fn find(client: &Client, wanted: &str) -> Result<Splayd, Failure> {
 }
 
 fn about(splayd: &Splayd) -> String {
-    let mut text = String::new();
-    let mut field = |name: &str, value: String| {
-        if !value.is_empty() {
-            let _ = writeln!(text, "{name:<11} {value}");
-        }
-    };
+    let mut fields = Fields::default();
+    let mut field = |name: &str, value: String| fields.add(name, value);
     field("splayd", format!("{} {}", splayd.id, splayd.name));
     field(
         "state",
@@ -337,7 +333,7 @@ fn about(splayd: &Splayd) -> String {
         }
         field("reported", ago(status.at, now()));
     }
-    text
+    fields.into_text()
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use crate::testbed::follow::connection_lost;
 use crate::testbed::missing_results::{STATUS_MISSING_RESULTS, is_whole};
 use crate::testbed::table::Table;
 use crate::testbed::times::local_time;
-use crate::testbed::{ControllerArgs, STATUSES, fetch_job, fetch_results};
+use crate::testbed::{ControllerArgs, STATUSES, fetch_job, fetch_results, fetched};
 
 /// List or download the files that instances wrote under results/.
 #[derive(Debug, Args)]
@@ -53,7 +53,9 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
         let members = || job.members.iter().filter(|member| wanted(member.position));
         missing.interrupted_splayds.retain(|name| members().any(|member| member.splayd_name == *name));
     }
-    files.retain(|file| wanted(file.position) && is_whole(file));
+    files.retain(is_whole);
+    let stored = files.len();
+    files.retain(|file| wanted(file.position));
     if let Some(folder) = &args.output {
         let (mut count, mut bytes) = (0, 0);
         for file in &files {
@@ -63,6 +65,9 @@ pub fn execute(args: ResultsArgs) -> Result<ExitCode, Failure> {
             }
         }
         print_status(&format!("{}, {} in {}", counted(count, "file"), size_text(bytes), folder.display()));
+        if count == stored && job.summary.state.is_final() {
+            fetched::confirm(&client, &args.id, fetched::RESULTS);
+        }
     }
     if args.output.is_none() || args.target.json {
         args.target.show(&files, |files| list(files, job.removed_at))?;

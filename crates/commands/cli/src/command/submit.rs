@@ -60,8 +60,8 @@ docs/operating/jobs.md for the others, and for the original SPLAY's keys. The fi
 comment, and the command line overrides both. Unknown keys are errors.
 
 With --json, each line is an object: first {\"submitted\": ...}, then {\"event\": ...} for each event.
---wait adds {\"line\": ...} for output, and finally {\"job\": ..., \"missing_results\": N,
-\"interrupted_splayds\": [NAME...]}.
+--wait adds {\"line\": ...} for output, and finally {\"job\": ..., \"logs\": ...,
+\"missing_results\": N, \"interrupted_splayds\": [NAME...]}.
 ";
 
 /// Run an application on a testbed.

@@ -20,7 +20,7 @@ use crate::testbed::{ControllerArgs, STATUSES};
 #[command(after_help = format!(
     "Examples:\n  splay tokens\n  SPLAY_TOKEN=$(splay tokens add nightly --for 30d) splay jobs\n  \
      splay tokens remove t3f0c9a1b2d4\n\n\
-     A token has the same permissions as the user who created it, and is shown only once.\n\n{STATUSES}"
+     A token is shown only once. Without --metrics-only, it has all of its user's permissions.\n\n{STATUSES}"
 ))]
 pub struct TokensArgs {
     #[command(subcommand)]
@@ -32,13 +32,18 @@ pub struct TokensArgs {
 #[derive(Debug, Subcommand)]
 enum TokenAction {
     /// Create a token and print it.
-    #[command(after_help = "Examples:\n  splay tokens add nightly --for 30d")]
+    #[command(
+        after_help = "Examples:\n  splay tokens add nightly --for 30d\n  splay tokens add prometheus --metrics-only"
+    )]
     Add {
         /// What the token is for.
         name: String,
         /// How long the token is valid, up to a year.
         #[arg(long = "for", value_name = "TIME", default_value = "30d", value_parser = positive_duration)]
         time: Duration,
+        /// Let the token read /metrics and nothing else, as Prometheus needs.
+        #[arg(long)]
+        metrics_only: bool,
     },
     /// Remove a token. Programs that use it lose access.
     #[command(after_help = "Examples:\n  splay tokens remove t3f0c9a1b2d4")]
@@ -57,7 +62,7 @@ pub fn execute(args: TokensArgs) -> Result<ExitCode, Failure> {
                 if tokens.is_empty() {
                     return "no tokens\n".to_owned();
                 }
-                let mut table = Table::new(&["TOKEN", "FOR", "USER", "SINCE", "ENDS"]);
+                let mut table = Table::new(&["TOKEN", "FOR", "USER", "SINCE", "ENDS", "ACCESS"]);
                 for token in tokens {
                     table.row([
                         token.id.clone(),
@@ -65,13 +70,14 @@ pub fn execute(args: TokensArgs) -> Result<ExitCode, Failure> {
                         token.user.clone(),
                         local_time(token.created_at),
                         ago(token.expires_at, now()),
+                        if token.metrics_only { "metrics" } else { "all" }.to_owned(),
                     ]);
                 }
                 table.to_string()
             })?;
         }
-        Some(TokenAction::Add { name, time }) => {
-            let new = NewToken { name, expires_in: time.as_secs_f64() };
+        Some(TokenAction::Add { name, time, metrics_only }) => {
+            let new = NewToken { name, expires_in: time.as_secs_f64(), metrics_only };
             let created: CreatedToken = client.send("POST", "/tokens", &new)?;
             args.target.show(&created, |created| format!("{}\n", created.token))?;
         }

@@ -22,7 +22,9 @@ use splay_model::quantity::counted;
 use crate::testbed::IDENTITY_VARIABLE;
 use crate::testbed::print;
 use crate::testbed::sessions::{self, Session, Sessions};
-use crate::testbed::up::{Folder, LocalSplayds, Seats, Splayds, Testbed, TestbedPlan, ports_of_all};
+use crate::testbed::up::{
+    Folder, LocalSplayds, Seats, Splayds, Testbed, TestbedPlan, finish_jobs, ports_of_all,
+};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -37,10 +39,9 @@ Examples:
   splay up --listen 0.0.0.0:8443
       let splayds on other machines join (see `splay join-tokens`)
 
-The controller and the splayds run as separate processes, log to files in the testbed's folder, and
-are restarted if they exit. While the testbed is up, `splay` is logged in as its administrator.
-The --exec command receives the session in SPLAY_CONTROLLER, SPLAY_TOKEN and SPLAY_FINGERPRINT, the
-machines' name in SPLAY_MACHINES, and the folder in SPLAY_UP.
+While the testbed is up, `splay` is logged in as its administrator. --exec gets the session in
+SPLAY_CONTROLLER, SPLAY_TOKEN and SPLAY_FINGERPRINT, the machines' name in SPLAY_MACHINES, and the
+folder with the logs in SPLAY_UP. A temporary folder is only kept if it has unfetched results.
 
 Exit status:
   0    stopped by Ctrl-C, SIGTERM or SIGHUP
@@ -160,7 +161,7 @@ pub fn execute(args: UpArgs) -> Result<ExitCode, Failure> {
     }
     let stopped = || stop.load(Ordering::SeqCst);
     let native_libraries = args.allow_native.iter().map(|path| digest_of(path)).collect::<Result<_, _>>()?;
-    let folder = Folder::make(args.keep.as_ref())?;
+    let folder = args.keep.as_deref().map_or_else(Folder::until_fetched, Folder::named)?;
     let (splayds, _ports) = splayds(&args)?;
     let plan = TestbedPlan {
         splayds,
@@ -185,6 +186,14 @@ pub fn execute(args: UpArgs) -> Result<ExitCode, Failure> {
     } else {
         run(&mut testbed, &args.exec, &args.identity(), &stop)
     };
+    // In a kept folder, local splayds deliver at the next start, and the jobs on machines that have joined can go on.
+    if args.keep.is_none() || args.machines.on.is_some() {
+        // Another Ctrl-C ends the wait.
+        stop.store(false, Ordering::SeqCst);
+        if let Err(failure) = testbed.client().and_then(|client| finish_jobs(&client, stopped)) {
+            print_status(&format!("cannot wait for the results of running jobs: {failure}"));
+        }
+    }
     testbed.end();
     code
 }

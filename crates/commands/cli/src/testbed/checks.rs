@@ -60,7 +60,12 @@ pub fn fetch(
             Ok(JobReport { position, what: ReportKind::Seeded { bits, is_from_clock }, .. }) => {
                 seeds.add(position, ProgramSeed { bits, is_from_clock });
             }
-            Ok(report) => checks.add(job, report),
+            Ok(report) => {
+                if let ReportKind::Lost { why } = &report.what {
+                    checks.conditions.flaws.insert(why.clone());
+                }
+                checks.add(job, report);
+            }
             Err(_) => checks.conditions.has_lost_reports = true,
         }
     }

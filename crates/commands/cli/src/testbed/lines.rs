@@ -2,8 +2,10 @@
 
 use anstyle::{AnsiColor, Style};
 use splay_protocol::api::LogLine;
+use splay_report::status::terminal_text;
 use splay_reporters::terminal::{COLOURS, thread_error};
 
+use super::table::indented;
 use super::times::log_time;
 
 #[derive(Debug, Clone)]
@@ -14,6 +16,8 @@ pub struct LineFormat {
     pub started_at: Option<f64>,
     /// Whether to print times of day.
     pub clock: bool,
+    /// Otherwise the text stays as the program wrote it.
+    pub is_for_terminal: bool,
     pub coloured: bool,
     pub json: bool,
 }
@@ -22,7 +26,7 @@ impl LineFormat {
     /// Formats a line like `splay run`, with its newline: `[ 7]    1.234 text`.
     pub fn line(&self, line: &LogLine) -> String {
         if self.json {
-            return serde_json::to_string(line).expect("a line is JSON") + "\n";
+            return format!("{}\n", terminal_text(&serde_json::to_string(line).expect("a line is JSON")));
         }
         let who = match line.position {
             0 => format!("[{:>width$}]", "-", width = self.width),
@@ -36,9 +40,8 @@ impl LineFormat {
             }
             _ => log_time(line.at_us),
         };
-        // Control characters could change the state of the terminal.
-        let shown = |c: char| if c.is_control() && c != '\t' && self.coloured { ' ' } else { c };
-        let text: String = line.text.chars().map(shown).collect();
+        let text =
+            if self.is_for_terminal { indented(&terminal_text(&line.text)) } else { line.text.clone() };
         if !self.coloured {
             return format!("{who} {when} {text}\n");
         }
@@ -77,14 +80,23 @@ mod tests {
             text: "hi".into(),
             is_sample: false,
         };
-        let mut layout =
-            LineFormat { width: 2, started_at: Some(11.0), clock: false, coloured: false, json: false };
+        let mut layout = LineFormat {
+            width: 2,
+            started_at: Some(11.0),
+            clock: false,
+            is_for_terminal: true,
+            coloured: false,
+            json: false,
+        };
         assert_eq!(layout.line(&line), "[ 7]    1.500 hi\n");
         assert_eq!(layout.line(&LogLine { position: 0, ..line.clone() }), "[ -]    1.500 hi\n");
         let early = LogLine { at_us: 10_997_800, ..line.clone() };
         assert_eq!(layout.line(&early), "[ 7]    0.000 hi\n");
-        layout.coloured = true;
-        assert!(!layout.line(&LogLine { text: "a\x1b[2Jb".into(), ..line.clone() }).contains("\x1b[2J"));
+        for coloured in [false, true] {
+            layout.coloured = coloured;
+            let shown = layout.line(&LogLine { text: "a\x1b[2Jb\n[ 8]".into(), ..line.clone() });
+            assert!(!shown.contains("\x1b[2J") && !shown.contains("\n[ 8]"), "{shown:?}");
+        }
         layout.json = true;
         assert!(layout.line(&line).starts_with("{\"at_us\":12500000,"));
     }

@@ -5,6 +5,7 @@ pub mod checks;
 pub mod client;
 mod connector;
 pub mod delivery;
+pub mod fetched;
 pub mod follow;
 pub mod job_files;
 pub mod lines;
@@ -24,10 +25,11 @@ use serde::Serialize;
 use splay_common::failure::Failure;
 use splay_machines::Identity;
 use splay_protocol::api::{Job, ResultFile};
+use splay_report::status::terminal_text;
 
 use self::client::{Client, path_segment};
 use self::missing_results::Missing;
-use self::sessions::Sessions;
+use self::sessions::{Sessions, address};
 
 /// With this variable, `splay up --exec` tells experiments what the name in `SPLAY_MACHINES` stands for.
 pub const IDENTITY_VARIABLE: &str = "SPLAY_MACHINES_IDENTITY";
@@ -129,21 +131,17 @@ impl ControllerArgs {
 
     /// Confirms an action, unless the output is JSON.
     pub fn confirm(&self, text: &str) -> Result<(), Failure> {
-        if self.json { Ok(()) } else { print(&format!("{text}\n")) }
+        if self.json { Ok(()) } else { print(&format!("{}\n", table::indented(text))) }
     }
 }
 
-/// Completes a controller's address: `https://` is optional if there is a port or a dot.
-pub fn address(text: &str) -> Option<String> {
-    let text = text.trim_end_matches('/');
-    if !text.contains([':', '.']) {
-        return None;
-    }
-    let url = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
-    splay_protocol::join::is_controller_url(&url).then_some(url)
-}
-
+/// Writes to standard output. Much of the text comes from other users and their machines, so it can't control the terminal.
 pub fn print(text: &str) -> Result<(), Failure> {
+    print_styled(&terminal_text(text))
+}
+
+/// Writes lines of [`lines::LineFormat`], which has escaped their text and added its own colours.
+fn print_styled(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(Failure::Output)
 }
@@ -169,19 +167,4 @@ pub fn fetch_results(client: &Client, job: &Job) -> Result<(Vec<ResultFile>, Mis
     }
     let [before, after] = [job, &later].map(|job| Missing::find(&files, &job.missing_results));
     Ok((files, before.or_worse(after)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn addresses_as_people_write_them() {
-        assert_eq!(address("https://a:1/").as_deref(), Some("https://a:1"));
-        assert_eq!(address("127.0.0.1:8443").as_deref(), Some("https://127.0.0.1:8443"));
-        assert_eq!(address("splay.example.org").as_deref(), Some("https://splay.example.org"));
-        for bad in ["lab", "http://a:1", "https://a/b", ""] {
-            assert_eq!(address(bad), None, "{bad}");
-        }
-    }
 }

@@ -13,7 +13,7 @@ Exit status with --wait, in addition to those above:
   12   the job was rejected: the testbed doesn't have the splayds it needs
   13   the job waited in the queue for longer than --queue-timeout
   15   a history was too long to check within --check-time, or the clocks were too uncertain
-  16   the instances succeeded, but some result files are missing (`splay results` lists them),
+  16   the instances succeeded, but log lines or result files are missing (`splay job` says why),
        a machine was cut off from the others, a clock jumped, or a fault was applied too late
   130  interrupted; the job keeps running unless you passed --kill-on-exit";
 

@@ -51,6 +51,16 @@ pub fn path() -> Result<PathBuf, Failure> {
     Ok(folder.join("splay/controllers.json"))
 }
 
+/// Completes a controller's address: `https://` is optional if there is a port or a dot.
+pub fn address(text: &str) -> Option<String> {
+    let text = text.trim_end_matches('/');
+    if !text.contains([':', '.']) {
+        return None;
+    }
+    let url = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
+    splay_protocol::join::is_controller_url(&url).then_some(url)
+}
+
 impl Sessions {
     /// Reads the file. A missing file means no sessions.
     pub fn load(path: &Path) -> Result<Sessions, Failure> {
@@ -101,8 +111,8 @@ impl Sessions {
 
     /// Finds a session by its name or address.
     pub fn find(&self, name_or_url: &str) -> Option<(&str, &Session)> {
-        let url = name_or_url.trim_end_matches('/');
-        let by_url = || self.controllers.iter().find(|(_, session)| session.url == url);
+        let url = address(name_or_url);
+        let by_url = || self.controllers.iter().find(|(_, session)| url.as_ref() == Some(&session.url));
         let found = self.controllers.get_key_value(name_or_url).or_else(by_url);
         found.map(|(name, session)| (name.as_str(), session))
     }
@@ -113,6 +123,16 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
+
+    #[test]
+    fn addresses_as_people_write_them() {
+        assert_eq!(address("https://a:1/").as_deref(), Some("https://a:1"));
+        assert_eq!(address("127.0.0.1:8443").as_deref(), Some("https://127.0.0.1:8443"));
+        assert_eq!(address("splay.example.org").as_deref(), Some("https://splay.example.org"));
+        for bad in ["lab", "http://a:1", "https://a/b", ""] {
+            assert_eq!(address(bad), None, "{bad}");
+        }
+    }
 
     #[test]
     fn sessions_are_kept_private() {
@@ -135,7 +155,10 @@ mod tests {
         assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
         let mut read = Sessions::load(&path).unwrap();
         assert_eq!(read, sessions);
-        assert_eq!(read.find("https://a:1/").unwrap().0, "a");
+        for wanted in ["a", "https://a:1/", "a:1"] {
+            assert_eq!(read.find(wanted).unwrap().0, "a");
+        }
+        assert!(read.find("a:2").is_none());
         read.remove("b");
         assert_eq!(read.current.as_deref(), Some("a"));
         std::fs::write(&path, "{\"controllers\": {\"a\": {\"token\": \"hush\"}}}").unwrap();

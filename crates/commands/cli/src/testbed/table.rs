@@ -1,4 +1,4 @@
-//! Formats tables. Pure.
+//! Formats tables and fields, so that no value can pass for a row or a field of its own. Pure.
 
 use std::fmt;
 
@@ -46,11 +46,33 @@ pub fn two_columns(indent: &str, rows: impl IntoIterator<Item = (String, String)
     table.lines().map(|line| format!("{indent}{}\n", line.trim_end())).collect()
 }
 
+/// Lines with a name and a value each.
+#[derive(Debug, Default)]
+pub struct Fields(String);
+
+impl Fields {
+    /// Leaves out an empty value.
+    pub fn add(&mut self, name: &str, value: String) {
+        if !value.is_empty() {
+            self.0 += &format!("{name:<11} {}\n", indented(&value));
+        }
+    }
+
+    pub fn into_text(self) -> String {
+        self.0
+    }
+}
+
+/// Indents the later lines of a text as far as the values of [`Fields`].
+pub fn indented(text: &str) -> String {
+    text.replace('\n', &format!("\n{:12}", ""))
+}
+
 fn borderless(rows: impl Iterator<Item = Vec<String>>) -> comfy_table::Table {
     let mut table = comfy_table::Table::new();
     table.load_style(presets::NOTHING);
     for row in rows {
-        // A control character in a name must not reach the terminal.
+        // A line break would begin a new row.
         table.add_row(row.iter().map(|cell| cell.replace(char::is_control, " ")));
     }
     for column in table.column_iter_mut() {
@@ -69,6 +91,14 @@ mod tests {
         table.row(["a\x1b[1m".into(), "10".into()]);
         table.row(["longer name".into(), "3".into()]);
         assert_eq!(table.to_string(), "NAME         SIZE\na [1m          10\nlonger name     3\n");
+    }
+
+    #[test]
+    fn a_value_cannot_begin_a_field() {
+        let mut fields = Fields::default();
+        fields.add("description", "x\nowner ann".into());
+        fields.add("arguments", String::new());
+        assert_eq!(fields.into_text(), "description x\n            owner ann\n");
     }
 
     #[test]

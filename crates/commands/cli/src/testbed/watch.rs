@@ -15,6 +15,7 @@ use splay_model::departure::Severity;
 use splay_model::quantity::counted;
 use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill, LogLine};
 use splay_report::checks::CheckState;
+use splay_report::status::terminal_text;
 use splay_reporters::conditions::departure_of_note;
 
 use super::client::{Client, path_segment, retry};
@@ -23,7 +24,8 @@ use super::follow::{self, JobUpdate};
 use super::lines::{LineFormat, with_plain_error};
 use super::missing_results::STATUS_MISSING_RESULTS;
 use super::outcome::{exit_status, goes_on_text, move_text, state_text, summary_text};
-use super::{checks, coloured, fetch_job, fetch_results, print};
+use super::table::indented;
+use super::{checks, coloured, fetch_job, fetch_results, fetched, print, print_styled};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A job that is queued for longer will not start soon: the command returns.
@@ -88,6 +90,7 @@ pub fn watch(client: Client, id: &str, instances: u32, options: WatchOptions) ->
             width: instances.to_string().len(),
             started_at: None,
             clock: false,
+            is_for_terminal: io::stdout().is_terminal(),
             coloured: coloured() && !options.json,
             json: false,
         },
@@ -139,6 +142,8 @@ impl JobWatch {
                 if open_lines {
                     self.bar.finish_and_clear();
                     print_status(&format!("some lines haven't arrived: `splay logs {}` shows them", self.id));
+                } else if lines && self.hidden_samples == 0 {
+                    fetched::confirm(&self.client, &self.id, fetched::LOG);
                 }
                 return self.finish();
             }
@@ -151,7 +156,7 @@ impl JobWatch {
             if self.state < JobState::Running && last_poll.elapsed() >= POLL_INTERVAL {
                 last_poll = Instant::now();
                 if let Ok(job) = fetch_job(&self.client, &self.id) {
-                    self.bar.set_message(progress(&job));
+                    self.bar.set_message(indented(&terminal_text(&progress(&job))));
                     self.bar.tick();
                 }
             }
@@ -215,7 +220,7 @@ impl JobWatch {
             self.format.started_at = job.summary.started_at;
         }
         let text = self.format.line(&with_plain_error(line));
-        self.bar.suspend(|| print(&text))
+        self.bar.suspend(|| print_styled(&text))
     }
 
     /// Handles Ctrl-C: the job continues, unless the user asked to kill it. `None`: wait for its end.
@@ -253,10 +258,14 @@ impl JobWatch {
         let has_moved = job.churn.as_ref().is_some_and(|churn| churn.moved > 0);
         let disturbances = conditions.disturbances();
         for text in conditions.warnings().iter().chain(&disturbances).chain(&conditions.flaws) {
-            print_status(&format!("warning: {text}"));
+            print_status(&format!("warning: {}", indented(text)));
+        }
+        let losses = job.logs.losses();
+        for text in &losses {
+            print_status(text);
         }
         if self.options.json {
-            let end = serde_json::json!({ "job": job.summary, "checks": checks, "hosts": conditions.hosts(), "outages": conditions.outages(), "missing_results": missing.count(), "interrupted_splayds": missing.interrupted_splayds });
+            let end = serde_json::json!({ "job": job.summary, "checks": checks, "logs": job.logs, "hosts": conditions.hosts(), "outages": conditions.outages(), "missing_results": missing.count(), "interrupted_splayds": missing.interrupted_splayds });
             print(&format!("{end}\n"))?;
         } else {
             if self.hidden_samples > 0 {
@@ -269,9 +278,12 @@ impl JobWatch {
             if is_violated {
                 print_status(&format!("to see what went wrong: splay job {} --checks", self.id));
             }
-            print_status(&outcome);
+            print_status(&indented(&outcome));
             if missing.count() > 0 {
                 print_status(&format!("{}: `splay results {}` says why", missing.summary(), self.id));
+            }
+            if let Some((_, first)) = missing.lines.first() {
+                print_status(first);
             }
             if let Some(line) = missing.interruption() {
                 print_status(&line);
@@ -280,7 +292,7 @@ impl JobWatch {
         Ok(ExitCode::from(match exit_status(&job.summary).unwrap_or(0) {
             _ if self.killed => STATUS_INTERRUPTED,
             _ if is_violated => STATUS_INSTANCE_FAILED,
-            0 if !conditions.flaws.is_empty() => STATUS_MISSING_RESULTS,
+            0 if !conditions.flaws.is_empty() || !losses.is_empty() => STATUS_MISSING_RESULTS,
             0 if !missing.is_empty() || !disturbances.is_empty() && !has_moved => STATUS_MISSING_RESULTS,
             0 if checks.has_undecided() => STATUS_UNDECIDED,
             status => status,
@@ -299,7 +311,7 @@ impl JobWatch {
 
     fn print_note(&self, text: &str) {
         if !self.options.json && !self.options.quiet {
-            self.bar.suspend(|| print_status(text));
+            self.bar.suspend(|| print_status(&indented(text)));
         }
     }
 }

@@ -21,6 +21,8 @@ pub fn inside(workspace: &Workspace, splayds: u32, script: &str) -> Outcome {
     let count = splayds.to_string();
     let words = ["up", "-n", &count, "--seats", "30", "--exec", "bash", "-euc", script];
     let mut command = workspace.splay(&words);
+    // A testbed with unfetched results is kept in the state folder.
+    command.env("XDG_STATE_HOME", workspace.path().join(".state"));
     command.env("XDG_CONFIG_HOME", workspace.path()).timeout(Duration::from_secs(120));
     Outcome::of(command)
 }

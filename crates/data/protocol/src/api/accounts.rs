@@ -84,7 +84,7 @@ pub struct ChangeUser {
     pub max_seat_hours: Option<f64>,
 }
 
-/// `POST /tokens`: makes an API token for programs, with the permissions of the user.
+/// `POST /tokens`: makes an API token for programs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NewToken {
@@ -92,6 +92,9 @@ pub struct NewToken {
     pub name: String,
     /// Lifetime in seconds, at most a year.
     pub expires_in: f64,
+    /// The token can only read `/metrics`, instead of having all of the user's permissions.
+    #[serde(default)]
+    pub metrics_only: bool,
 }
 
 /// An API token: `GET /tokens`, `DELETE /tokens/ID`.
@@ -107,6 +110,9 @@ pub struct Token {
     pub created_at: f64,
     /// Time at which it expires.
     pub expires_at: f64,
+    /// The token can only read `/metrics`.
+    #[serde(default)]
+    pub metrics_only: bool,
 }
 
 /// The response to `POST /tokens`. No other response includes the secret.

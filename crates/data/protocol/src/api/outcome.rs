@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use splay_model::quantity::counted;
 
 use super::jobs::JobState;
 use crate::session::{Ending, OwnEnd, UsageTotals};
@@ -94,10 +95,62 @@ pub struct LogsInfo {
     pub lines: u64,
     /// Compressed size in bytes.
     pub stored_bytes: u64,
-    /// Lines beyond the job's limit, which are not stored.
+    /// Lines that the controller had no room for.
     pub cut_lines: u64,
+    /// Why it had no room for the first of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shortage: Option<LogShortage>,
     /// Lines that splayds could not keep.
     pub dropped_lines: u64,
+}
+
+impl LogsInfo {
+    /// Describes the lines that are missing, and what to do about it.
+    pub fn losses(&self) -> Vec<String> {
+        let mut losses = Vec::new();
+        if self.cut_lines > 0 {
+            let why = self.shortage.map_or("the controller had no room", LogShortage::reason);
+            losses.push(format!(
+                "{} not kept, possibly with samples: {why}",
+                counted(self.cut_lines, "log line")
+            ));
+        }
+        if self.dropped_lines > 0 {
+            let lines = counted(self.dropped_lines, "log line");
+            losses.push(format!("{lines} lost, possibly with samples: their splayds had no room"));
+        }
+        losses
+    }
+}
+
+/// The limit that has kept log lines from being stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum LogShortage {
+    /// `max_log_bytes`.
+    Job,
+    /// `max_user_log_bytes`.
+    User,
+    /// `max_total_log_bytes`.
+    Total,
+    /// The controller's disk is full.
+    Disk,
+}
+
+impl LogShortage {
+    /// Names the limit, and the command that frees space if that helps.
+    pub fn reason(self) -> &'static str {
+        match self {
+            LogShortage::Job => "the job's log has reached the controller's `max_log_bytes`",
+            LogShortage::User => {
+                "the user's logs have reached `max_user_log_bytes`; `splay delete JOB` makes room"
+            }
+            LogShortage::Total => {
+                "the logs of all jobs have reached `max_total_log_bytes`; `splay delete JOB` makes room"
+            }
+            LogShortage::Disk => "the controller's disk is full; `splay delete JOB` makes room",
+        }
+    }
 }
 
 /// One line of `GET /jobs/ID/logs` (JSON lines with `Accept: application/x-ndjson` or `?format=json`;
@@ -158,6 +211,16 @@ pub struct MissingResult {
     pub bytes: u64,
     /// Human-readable reason.
     pub why: String,
+}
+
+/// `POST /jobs/ID/fetched`: the parts of a finished job that a client has saved or shown in full.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Fetched {
+    /// All log lines, including the samples.
+    pub log: bool,
+    /// All result files.
+    pub results: bool,
 }
 
 #[cfg(test)]

@@ -35,10 +35,10 @@ use super::files::FileUses;
 use super::results;
 use crate::testbed::client::{Client, is_temporary, retry};
 use crate::testbed::delivery::Delivery;
-use crate::testbed::fetch_job;
 use crate::testbed::follow::{self, JobUpdate};
 use crate::testbed::outcome::{goes_on_text, state_text};
 use crate::testbed::up::Testbed;
+use crate::testbed::{fetch_job, fetched};
 
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -330,9 +330,11 @@ impl FollowedJob<'_> {
             self.lack(format!("the job's history lacks the end of {}", instances(unfinished as u32)));
         }
         let fetch = || revive().and_then(|()| results::fetch(&self.client, &job, self.run.spec, folder));
+        let mut is_saved = false;
         let failure = match retry(fetch) {
-            Ok(flaws) => {
-                for text in flaws {
+            Ok(saved) => {
+                is_saved = saved.has_all_files;
+                for text in saved.missing {
                     self.lack(text);
                 }
                 None
@@ -353,7 +355,11 @@ impl FollowedJob<'_> {
         for failure in cut_short.iter().chain(&failure) {
             self.lack(failure.to_string());
         }
-        Ok(self.sink.finish_job(outcome)?)
+        let status = self.sink.finish_job(outcome)?;
+        if is_saved {
+            fetched::confirm_all(&self.client, &self.id);
+        }
+        Ok(status)
     }
 
     /// Records why the results are incomplete.

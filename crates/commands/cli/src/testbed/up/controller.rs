@@ -11,9 +11,10 @@ use splay_drivers::system::addresses;
 use splay_machines::installed_program;
 use splay_protocol::api::{LoggedIn, Login};
 
+use super::folder::write_privately;
 use super::plan::{Splayds, TestbedPlan};
 use super::process::{Process, status_text};
-use super::{POLL_INTERVAL, arguments, remote, write};
+use super::{POLL_INTERVAL, arguments, remote};
 use crate::testbed::client::Client;
 
 const CONTROLLER_START_TIMEOUT: Duration = Duration::from_secs(30);
@@ -61,7 +62,7 @@ fn command_line(plan: &TestbedPlan, listen: SocketAddr) -> Result<Vec<String>, F
     }
     if let Splayds::Remote { .. } = plan.splayds {
         let path = plan.folder.path.join("controller.toml");
-        write(&path, &remote::controller_config())?;
+        write_privately(&path, &remote::controller_config())?;
         words.push(format!("--config={}", path.display()));
     }
     Ok(words)

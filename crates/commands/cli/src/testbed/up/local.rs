@@ -7,9 +7,10 @@ use std::path::Path;
 use splay_common::failure::Failure;
 use splay_machines::installed_program;
 
+use super::folder::{create_privately, write_privately};
 use super::plan::LocalSplayds;
 use super::process::Process;
-use super::{arguments, write};
+use super::{arguments, toml_string};
 
 /// Greater ports are used by the system for outgoing connections.
 const MAX_PORT: u16 = 32_767;
@@ -55,18 +56,18 @@ pub fn start_splayd(
 ) -> Result<Process, Failure> {
     let name = format!("splayd-{}", index + 1);
     let data = folder.join(&name);
-    std::fs::create_dir_all(&data).map_err(|source| Failure::Write { path: data.clone(), source })?;
+    create_privately(&data)?;
     // The folder of an earlier testbed may name a controller at another port.
     let _ = std::fs::remove_file(data.join("controller.json"));
     let (first, last) = ports(plan, index)?;
     let config = folder.join(format!("{name}.toml"));
-    let seats = plan.seats;
+    let (seats, data) = (plan.seats, toml_string(&data.to_string_lossy()));
     let text = format!(
-        "name = {name:?}\ndata_directory = {data:?}\naddress = \"{address}\"\nports = \"{first}-{last}\"\n\
+        "name = {name:?}\ndata_directory = {data}\naddress = \"{address}\"\nports = \"{first}-{last}\"\n\
          {common_config}max_instances = {seats}\ngrace_seconds = 2\n[labels]\nup = \"{}\"\n",
         index + 1
     );
-    write(&config, &text)?;
+    write_privately(&config, &text)?;
     let words = arguments(&[
         "run",
         "--config",

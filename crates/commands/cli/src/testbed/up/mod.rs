@@ -1,12 +1,13 @@
 //! A testbed that this command starts: a controller on this machine, and splayds here or on other machines.
 
 mod controller;
+mod folder;
+mod last_jobs;
 mod local;
 mod plan;
 mod process;
 mod remote;
 
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use splay_common::failure::{Failure, print_status};
@@ -15,11 +16,15 @@ use splay_machines::{RemoteSplayds, Servers, TestbedMachines, installed_program}
 use splay_protocol::api::{CreatedJoinToken, NewJoinToken, Splayd, SplaydState};
 
 use self::controller::Controller;
+pub use self::folder::Folder;
+use self::folder::write_privately;
+pub use self::last_jobs::finish_jobs;
 pub use self::local::ports_of_all;
-pub use self::plan::{Folder, LocalSplayds, Seats, Splayds, TestbedPlan};
+pub use self::plan::{LocalSplayds, Seats, Splayds, TestbedPlan};
 use self::process::{Process, status_text};
 pub use self::remote::{MAX_SLICE, MAX_UPLOAD_BYTES};
 use super::client::Client;
+use super::fetched::DELETE_VARIABLE;
 
 /// The exit status of a splayd that is revoked. A restart would end in the same way.
 const STATUS_REFUSED: i32 = 4;
@@ -35,6 +40,8 @@ const JOIN_TOKEN_SECONDS: f64 = 3600.0;
 pub struct Testbed {
     remote: Option<RemoteSplayds>,
     splayds: Vec<Process>,
+    /// The identifier of the splayds' join token, until it's revoked.
+    join_token: Option<String>,
     pub controller: Controller,
     pub folder: Folder,
 }
@@ -43,8 +50,8 @@ fn arguments(words: &[&str]) -> Vec<String> {
     words.iter().map(|word| (*word).to_owned()).collect()
 }
 
-fn write(path: &Path, text: &str) -> Result<(), Failure> {
-    std::fs::write(path, text).map_err(|source| Failure::Write { path: path.to_owned(), source })
+fn toml_string(text: &str) -> String {
+    toml::Value::from(text).to_string()
 }
 
 impl Testbed {
@@ -52,35 +59,55 @@ impl Testbed {
     pub fn start(
         plan: TestbedPlan,
         interrupted: impl Fn() -> bool,
-        mut progress: impl FnMut(usize),
+        progress: impl FnMut(usize),
     ) -> Result<Testbed, Failure> {
         installed_program("splayd")?;
         let stop = || if interrupted() { Err(Failure::Interrupted) } else { Ok(()) };
         let controller = Controller::start(&plan, &stop)?;
-        let mut testbed = Testbed { remote: None, splayds: Vec::new(), controller, folder: plan.folder };
+        let mut testbed =
+            Testbed { remote: None, splayds: Vec::new(), join_token: None, controller, folder: plan.folder };
         let common_config = format!("native_libraries = {:?}\n", plan.native_libraries);
-        match &plan.splayds {
-            Splayds::Local(splayds) => testbed.start_local(splayds, &common_config)?,
+        let started = testbed.start_splayds(&plan.splayds, &common_config, &interrupted);
+        let online = started.and_then(|()| testbed.await_splayds(&stop, progress));
+        online.and(testbed.revoke_join_token())?;
+        Ok(testbed)
+    }
+
+    fn start_splayds(
+        &mut self,
+        splayds: &Splayds,
+        common_config: &str,
+        interrupted: &dyn Fn() -> bool,
+    ) -> Result<(), Failure> {
+        match splayds {
+            Splayds::Local(splayds) => self.start_local(splayds, common_config),
             Splayds::Remote { target, network, seats } => {
                 let seats = |machines| seats.on_each_of(machines);
                 let machines =
-                    TestbedMachines::connect(target, network, Servers::Splayds, seats, &interrupted)?;
-                testbed.start_remote(machines, &common_config)?;
+                    TestbedMachines::connect(target, network, Servers::Splayds, seats, interrupted)?;
+                self.start_remote(machines, common_config)
             }
         }
+    }
+
+    fn await_splayds(
+        &mut self,
+        stop: &impl Fn() -> Result<(), Failure>,
+        mut progress: impl FnMut(usize),
+    ) -> Result<(), Failure> {
         let mut shown = 0;
         loop {
             stop()?;
-            let online = testbed.online()?.len();
+            let online = self.online()?.len();
             if online != shown {
                 progress(online);
                 shown = online;
             }
-            if online >= testbed.splayd_count() {
-                return Ok(testbed);
+            if online >= self.splayd_count() {
+                return Ok(());
             }
-            testbed.require_all_machines()?;
-            for splayd in &mut testbed.splayds {
+            self.require_all_machines()?;
+            for splayd in &mut self.splayds {
                 if let Some(status) = splayd.exit_status() {
                     return Err(Failure::Testbed(format!(
                         "{} ended ({status}): {}",
@@ -93,15 +120,23 @@ impl Testbed {
         }
     }
 
-    fn join_token(&self, uses: u32) -> Result<String, Failure> {
+    fn create_join_token(&mut self, uses: u32) -> Result<String, Failure> {
         let new = NewJoinToken { uses, expires_in: JOIN_TOKEN_SECONDS, url: None };
-        self.client()?.send("POST", "/join-tokens", &new).map(|token: CreatedJoinToken| token.join)
+        let token: CreatedJoinToken = self.client()?.send("POST", "/join-tokens", &new)?;
+        self.join_token = Some(token.about.id);
+        Ok(token.join)
+    }
+
+    /// Splayds that the controller knows from an earlier start leave their uses to anybody who finds the token.
+    fn revoke_join_token(&mut self) -> Result<(), Failure> {
+        let Some(id) = self.join_token.take() else { return Ok(()) };
+        self.client()?.send_empty("DELETE", &format!("/join-tokens/{id}"), None::<&()>)
     }
 
     fn start_local(&mut self, plan: &LocalSplayds, common_config: &str) -> Result<(), Failure> {
         // In a file, because other users can read command lines.
         let token = self.folder.path.join("join-token");
-        write(&token, &self.join_token(plan.splayds.max(1))?)?;
+        write_privately(&token, &self.create_join_token(plan.splayds.max(1))?)?;
         // Machines that reach the controller must reach these instances too.
         let address = Some(self.controller.address.ip()).filter(|ip| ip.is_ipv4() && !ip.is_loopback());
         let address = address.unwrap_or(std::net::Ipv4Addr::LOCALHOST.into());
@@ -119,7 +154,8 @@ impl Testbed {
     }
 
     fn start_remote(&mut self, machines: TestbedMachines, common_config: &str) -> Result<(), Failure> {
-        let token = self.join_token(machines.all.len() as u32)?.parse().expect("the controller has made it");
+        let token =
+            self.create_join_token(machines.all.len() as u32)?.parse().expect("the controller has made it");
         remote::warn_of_unwatched_pairs(machines.all.len());
         self.remote = Some(machines.start(self.controller.address, |all, index| {
             remote::configure_splayd(all, index, &token, common_config)
@@ -146,7 +182,9 @@ impl Testbed {
 
     fn online(&self) -> Result<Vec<Splayd>, Failure> {
         let mut all: Vec<Splayd> = self.client()?.get("/splayds")?;
-        all.retain(|splayd| splayd.state == SplaydState::Online);
+        // Other machines can have joined a testbed in a kept folder.
+        let is_own = |name: &str| self.remote.is_some() || self.splayds.iter().any(|own| own.name == name);
+        all.retain(|splayd| splayd.state == SplaydState::Online && is_own(&splayd.name));
         Ok(all)
     }
 
@@ -201,11 +239,15 @@ impl Testbed {
 
 impl TemporaryTestbed for Testbed {
     fn variables(&self) -> Vec<(&'static str, String)> {
-        vec![
+        let mut variables = vec![
             ("SPLAY_CONTROLLER", self.controller.url.clone()),
             ("SPLAY_TOKEN", self.controller.session.token.clone()),
             ("SPLAY_FINGERPRINT", self.controller.fingerprint.clone()),
-        ]
+        ];
+        if self.folder.is_scratch {
+            variables.push((DELETE_VARIABLE, "1".to_owned()));
+        }
+        variables
     }
 
     fn size(&self) -> usize {

@@ -1,12 +1,11 @@
-//! The settings and the folder of a testbed that this command starts.
+//! The settings of a testbed that this command starts.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 
 use splay_common::failure::Failure;
 use splay_machines::{NetworkArgs, Target};
+
+use super::folder::Folder;
 
 /// As many as fit into the smallest block of ports that a testbed takes.
 const MIN_SWEEP_SEATS: u32 = 250;
@@ -75,54 +74,8 @@ impl TestbedPlan {
         Ok(TestbedPlan {
             splayds,
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
-            folder: Folder::make(None)?,
+            folder: Folder::scratch()?,
             native_libraries: Vec::new(),
         })
-    }
-}
-
-/// The folder of the testbed; removed when dropped unless the user keeps it.
-#[derive(Debug)]
-pub struct Folder {
-    pub path: PathBuf,
-    /// It removes the folder when its input closes, and so also after `kill -9` of this process.
-    remover: Option<Child>,
-}
-
-impl Folder {
-    pub fn make(keep: Option<&PathBuf>) -> Result<Folder, Failure> {
-        use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
-        let temporary = || {
-            let made = tempfile::Builder::new()
-                .prefix("splay-up-")
-                .permissions(std::fs::Permissions::from_mode(0o700))
-                .tempdir();
-            made.map(tempfile::TempDir::keep)
-                .map_err(|source| Failure::Write { path: std::env::temp_dir(), source })
-        };
-        let path = keep.cloned().map_or_else(temporary, Ok)?;
-        // The folder contains keys and tokens.
-        let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&path);
-        let path =
-            made.and_then(|()| path.canonicalize()).map_err(|source| Failure::Write { path, source })?;
-        let remover = keep.is_none().then(|| start_remover(&path)).transpose();
-        Ok(Folder { path, remover: remover.map_err(Failure::system("start sh"))? })
-    }
-}
-
-fn start_remover(folder: &Path) -> std::io::Result<Child> {
-    // The programs of a killed testbed can write to the folder for a moment.
-    let script = r#"read -r _; sleep 2; rm -rf -- "$0""#;
-    let mut command = Command::new("/bin/sh");
-    command.args(["-c", script]).arg(folder).process_group(0);
-    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        if let Some(remover) = &mut self.remover {
-            let _ = std::fs::remove_dir_all(&self.path);
-            let _ = remover.kill().and_then(|()| remover.wait());
-        }
     }
 }

@@ -1,15 +1,17 @@
 //! A process of a local testbed. Its output goes to a file, it ends with this process, and it is restarted if
 //! it ends by itself.
 
-use std::fs::OpenOptions;
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
+use rustix::fs::Mode;
+use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal, umask};
 use splay_common::failure::Failure;
+
+use super::folder::{append_privately, write_privately};
 
 /// A process that ends sooner after its start may do so every time.
 const MIN_UPTIME: Duration = Duration::from_secs(2);
@@ -55,7 +57,7 @@ impl Process {
     /// Writes the process's number to a file, for scripts that send signals.
     fn write_pid(&self) {
         // Only such scripts need the file.
-        let _ = std::fs::write(self.output.with_extension("pid"), format!("{}\n", self.child.id()));
+        let _ = write_privately(&self.output.with_extension("pid"), &format!("{}\n", self.child.id()));
     }
 
     /// The exit status; `None`: the process runs.
@@ -137,14 +139,15 @@ fn tail(path: &Path) -> io::Result<String> {
 }
 
 fn spawn(program: &Path, arguments: &[String], output: &Path) -> io::Result<Child> {
-    let out = OpenOptions::new().create(true).append(true).open(output)?;
+    let out = append_privately(output)?;
     let err = out.try_clone()?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(out).stderr(err);
     // Ctrl-C reaches only this process, which stops the others in order.
     command.process_group(0);
     let parent = rustix::process::getpid();
-    let die_with_parent = move || {
+    let prepare = move || {
+        umask(Mode::RWXG | Mode::RWXO);
         set_parent_process_death_signal(Some(Signal::KILL))?;
         // The parent may have ended before the call.
         if rustix::process::getppid() == Some(parent) {
@@ -153,7 +156,7 @@ fn spawn(program: &Path, arguments: &[String], output: &Path) -> io::Result<Chil
             Err(io::ErrorKind::BrokenPipe.into())
         }
     };
-    // SAFETY: between fork and exec it makes two system calls and allocates nothing.
-    unsafe { command.pre_exec(die_with_parent) };
+    // SAFETY: between fork and exec it makes three system calls and allocates nothing.
+    unsafe { command.pre_exec(prepare) };
     command.spawn()
 }

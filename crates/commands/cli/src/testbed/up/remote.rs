@@ -9,6 +9,8 @@ use splay_protocol::join::JoinToken;
 use splay_protocol::submission::HOST_LABEL;
 use splay_reporters::warnings::warn;
 
+use super::toml_string;
+
 pub const MAX_SLICE: Duration = Duration::from_secs(3600);
 
 /// Size of the files of a job.
@@ -49,20 +51,20 @@ pub fn configure_splayd(
 ) -> (String, String) {
     let machine @ TestbedMachine { address, node, ports: (_, last), seats, controller_port, .. } =
         &all[index];
-    let (name, clock_port) = (splayd_name(machine), clock_address(machine).port());
+    let (name, clock_port) = (toml_string(&splayd_name(machine)), clock_address(machine).port());
     let first = clock_port + 1;
     let mut site = format!("{common_config}clock_port = {clock_port}\n");
     if index > 0 {
         site += &format!("clock_reference = \"{}\"\n", clock_address(&all[0]));
     }
     for peer in all[index + 1..].iter().chain(&all[..index]).take(MAX_PEERS) {
-        site += &format!("peers.{:?} = \"{}\"\n", splayd_name(peer), clock_address(peer));
+        site += &format!("peers.{} = \"{}\"\n", toml_string(&splayd_name(peer)), clock_address(peer));
     }
     if let Some(node) = node {
-        site += &format!("labels.{HOST_LABEL} = {node:?}\n");
+        site += &format!("labels.{HOST_LABEL} = {}\n", toml_string(node));
     }
     let config = format!(
-        "name = {name:?}\naddress = \"{address}\"\nports = \"{first}-{last}\"\nmax_instances = {seats}\n\
+        "name = {name}\naddress = \"{address}\"\nports = \"{first}-{last}\"\nmax_instances = {seats}\n\
          {site}grace_seconds = 1\n[maxima]\nmax_memory_bytes = {UNLIMITED_BYTES}\nmax_send_bytes = {UNLIMITED_BYTES}\n\
          max_receive_bytes = {UNLIMITED_BYTES}\nslice_milliseconds = {}\n",
         MAX_SLICE.as_millis()
