@@ -259,12 +259,13 @@ fn a_journal_warns_of_the_records_of_others() {
     assert!(shared.contains("share the journal `state`"), "{shared}");
     let again = workspace.run(1, &["--", "state"]).ended(0).err;
     assert!(again.contains("continues the journal `state` of an earlier run"), "{again}");
-    for words in [
-        &simulation[..],
-        &["sim", "app.lua", "--", "state"],
-        &["hunt", "app.lua", "-n3", "--count=1", "--", "state"],
+    for (words, status) in [
+        (&simulation[..], 0),
+        (&["sim", "app.lua", "--", "state"], 0),
+        (&["hunt", "app.lua", "-n3", "--count=1", "--", "state"], 5),
     ] {
-        assert!(said(words).contains("begin with the journal `state`"), "{words:?}");
+        let warnings = Outcome::of(workspace.splay(words)).ended(status).err;
+        assert!(warnings.contains("begin with the journal `state`"), "{words:?}");
     }
     assert!(!said(&["sim", "app.lua", "-n3", "--sandbox", "--", "state"]).contains("journal"));
 }

@@ -37,10 +37,12 @@ fn a_copy_loads_no_bundled_file() {
             commands.dedup_by_key(|line| line.split(' ').nth(2));
             assert!(!commands.is_empty(), "{plan}");
             for command in commands {
+                // No script takes effect within the short run.
+                let dropped = ["--for=", "--jit=", "--faults=", "--churn="];
                 let words: Vec<&str> = command
                     .split(' ')
                     .skip(2)
-                    .filter(|word| !word.starts_with("--for=") && !word.starts_with("--jit="))
+                    .filter(|word| !dropped.iter().any(|option| word.starts_with(option)))
                     .collect();
                 shell(
                     &workspace,

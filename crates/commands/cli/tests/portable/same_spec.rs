@@ -94,5 +94,5 @@ fn the_table_of_seeds_shows_what_the_program_printed() {
         "require 'splay.base'\nevents.run(function() events.sleep(200000) print '= late' end)",
     );
     says(splay(&workspace, "sim app.lua --seeds 1-2 --for 100h"), 0, "  = late\n");
-    says(splay(&workspace, "sim app.lua --seeds 100-100"), 0, "seed 100 passed");
+    says(splay(&workspace, "sim app.lua --seeds 100-100 --for 1h"), 0, "seed 100 passed");
 }

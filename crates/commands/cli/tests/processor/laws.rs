@@ -20,6 +20,8 @@ struct Scenario {
     cores: [u32; 2],
     /// The least and the greatest factor by which node 1 is slowed.
     slowness: (f64, f64),
+    /// When a fault with a period starts, in seconds.
+    fault_start: f64,
     options: Vec<String>,
 }
 
@@ -67,7 +69,7 @@ impl Scenario {
             _ => ("--bandwidth=1Gbps".to_owned(), (1.0, 1.0)),
         };
         options.push(fault);
-        Scenario { requests, costs, cores, slowness, options }
+        Scenario { requests, costs, cores, slowness, fault_start: from, options }
     }
 
     fn cores_of(&self, index: usize) -> f64 {
@@ -99,7 +101,11 @@ impl Scenario {
         // A second run stops while the nodes are busy. Until 1 s, they have only paid for starting.
         let busy_seconds = nodes.iter().map(|(tally, _)| tally.last / 2.0).fold(0.05, f64::min);
         let workspace = self.requests.workspace();
-        simulate(&workspace, &format!("{:.9}s", 1.0 + busy_seconds), &self.options);
+        let end = 1.0 + busy_seconds;
+        // A run refuses a fault that starts after its end.
+        let is_late = |option: &str| option.starts_with("--faults=from") && self.fault_start >= end;
+        let options: Vec<_> = self.options.iter().filter(|option| !is_late(option)).collect();
+        simulate(&workspace, &format!("{end:.9}s"), &options);
         for (index, cpu) in cpu_seconds(&workspace).into_iter().enumerate() {
             let start_seconds = 2.0 * self.slowness.1 * self.costs[0] / 1e6;
             let most = self.cores_of(index) * busy_seconds + start_seconds + ROUNDING_SECONDS;
