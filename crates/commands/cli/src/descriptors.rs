@@ -11,11 +11,13 @@
 use std::ffi::{c_char, c_int};
 use std::io;
 use std::ops::Range;
+use std::os::fd::AsRawFd as _;
 use std::sync::LazyLock;
 
 use libc::FILE;
 use rustix::process::{Resource, getrlimit};
 use splay_common::failure::{STATUS_MACHINE, print_status};
+use splay_drivers::system::descriptors::original_limit;
 use splay_runtime::vm::Ctx;
 
 /// Enough for a shell with a long pipeline.
@@ -28,6 +30,14 @@ static SPARE: LazyLock<Range<c_int>> = LazyLock::new(|| {
 
 fn limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+}
+
+/// The user's own limit, for a program's shell command. `None`: the command keeps this process's limit, because the open files that it
+/// inherits would take up too much of the user's.
+pub fn limit_for_shell() -> Option<u64> {
+    let limit = original_limit()?;
+    let lowest_free = rustix::io::fcntl_dupfd_cloexec(io::stderr(), 0).ok()?.as_raw_fd();
+    ((lowest_free as u64) < limit / 2).then_some(limit)
 }
 
 /// Takes the result of `open`, and returns the descriptor to use instead.

@@ -16,7 +16,7 @@ use splay_runtime::c_modules;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::vm::Ctx;
 
-use crate::descriptors::{check_failure, place_descriptor, place_stream};
+use crate::descriptors::{check_failure, limit_for_shell, place_descriptor, place_stream};
 
 splay_drivers::hook_stream_writes!();
 
@@ -104,6 +104,17 @@ unsafe fn note_command(command: *const c_char) -> Name {
         });
     }
     Name::Replaced(CString::new(adapted.text).expect("its parts are C strings"))
+}
+
+/// Makes a shell command restore the user's limit on open files. The C library offers no way to do that before the shell starts.
+///
+/// # Safety
+/// `command` is null or a C string.
+unsafe fn with_original_limit(command: Name) -> Name {
+    let Some(limit) = limit_for_shell().filter(|_| !command.as_ptr().is_null()) else { return command };
+    // SAFETY: as promised by the caller.
+    let text = [format!("ulimit -Sn {limit}; ").as_bytes(), unsafe { bytes(command.as_ptr()) }].concat();
+    Name::Replaced(CString::new(text).expect("its parts are C strings"))
 }
 
 /// Notes that a shell command has exited, and leaves its `errno` for the caller.
@@ -229,7 +240,7 @@ unsafe extern "C" fn splay_remove(name: *const c_char) -> c_int {
 unsafe extern "C" fn splay_system(command: *const c_char) -> c_int {
     // SAFETY: the argument is that of `system`.
     unsafe {
-        let prepared = note_command(command);
+        let prepared = with_original_limit(note_command(command));
         let command = prepared.as_ptr();
         let status = call_original!(c"system", unsafe extern "C" fn(*const c_char) -> c_int, command);
         end_command();
@@ -241,7 +252,7 @@ unsafe extern "C" fn splay_system(command: *const c_char) -> c_int {
 unsafe extern "C" fn splay_popen(command: *const c_char, mode: *const c_char) -> *mut FILE {
     // SAFETY: the arguments are those of `popen`.
     unsafe {
-        let prepared = note_command(command);
+        let prepared = with_original_limit(note_command(command));
         let command = prepared.as_ptr();
         let pipe = call_original!(
             c"popen",

@@ -108,6 +108,16 @@ fn a_shell_command_has_descriptors_that_select_accepts() {
     assert_eq!([seen("-n 2000"), seen("-n 2000 && ulimit -Sn 256")], ["2000", "2000"]);
 }
 
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn the_users_commands_get_the_users_limit() {
+    let workspace = Workspace::with("print(io.popen('ulimit -Sn'):read('*n'))");
+    for words in ["lua app.lua", "sim app.lua -n 1", "up -n 0 --exec 'echo limit $(ulimit -Sn)'"] {
+        let outcome = with_limit(&workspace, "-n 2000 && ulimit -Sn 256", words).ended(0);
+        assert!(outcome.out.lines().any(|line| line.ends_with("256")), "{outcome:?}");
+    }
+}
+
 /// However close the instances come to the limit, the run either ends or can still start a shell.
 #[test]
 #[ignore = "full tier: takes a second"]

@@ -175,7 +175,9 @@ pub fn execute_all(
 /// A command that starts this program again. The process gets SIGTERM when the OS thread that started it ends, so it does not
 /// outlive this one, even after `kill -9`.
 pub fn own_command() -> Result<Command, Failure> {
-    let mut command = Command::new(std::env::current_exe().map_err(Failure::system("find this program"))?);
+    let mut command = splay_drivers::system::descriptors::command(
+        std::env::current_exe().map_err(Failure::system("find this program"))?,
+    );
     command.env(CHILD_VARIABLE, "1");
     crate::snapshot::share_with(&mut command);
     let parent = getpid();

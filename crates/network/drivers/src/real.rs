@@ -46,6 +46,7 @@ use membership::Membership;
 use resolver::Resolver;
 use sockets::{Parts, Socket};
 
+pub use crate::system::descriptors::raise_descriptor_limit;
 pub use boundary::Boundary;
 pub use poll::Waker;
 pub use resolver::{NameService, UNKNOWN_HOST, look_up, set_name_service};
@@ -105,17 +106,6 @@ impl RealDriver {
     /// Open sockets of all owners.
     pub fn socket_count(&self) -> usize {
         self.sockets.len()
-    }
-}
-
-/// Raises the soft limit of open descriptors to the hard one. Returns the limit in force (`None`: unlimited).
-pub fn raise_descriptor_limit() -> Option<u64> {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    match setrlimit(Resource::Nofile, raised) {
-        Ok(()) => limit.maximum,
-        Err(_) => limit.current,
     }
 }
 

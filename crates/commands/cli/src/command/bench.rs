@@ -1,7 +1,7 @@
 //! `splay bench`: applies the test bench of an interface to a module, by running `sim`, `hunt` and `experiment`.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
 use clap::Args;
 use splay_common::failure::{Failure, print_status};
@@ -97,6 +97,7 @@ fn keep_or_write(file: &Path, text: &str) -> Result<String, Failure> {
 
 fn run(words: &[String]) -> Result<u8, Failure> {
     print_status(&format!("running: splay {}", shell_line(words)));
-    let status = std::env::current_exe().and_then(|splay| Command::new(splay).args(words).status());
+    let status = std::env::current_exe()
+        .and_then(|splay| splay_drivers::system::descriptors::command(splay).args(words).status());
     Ok(status.map_err(Failure::system("start splay"))?.code().map_or(1, |code| code as u8))
 }

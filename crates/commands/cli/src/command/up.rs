@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal as _};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -305,7 +305,7 @@ fn run(
     let path = std::env::join_paths(own.into_iter().chain(std::env::split_paths(&path))).unwrap_or(path);
     let line = ["sh".to_owned(), "-c".to_owned(), words[0].clone()];
     let words = if words.len() == 1 { &line } else { words };
-    let mut child = Command::new(&words[0])
+    let mut child = splay_drivers::system::descriptors::command(&words[0])
         .args(&words[1..])
         .env("PATH", path)
         .envs(testbed.variables())

@@ -75,7 +75,7 @@ impl Tasks {
     ) -> io::Result<()> {
         let folder = task_folder(&self.folder, task);
         fs::create_dir(&folder)?;
-        let mut command = Command::new(std::env::current_exe()?);
+        let mut command = splay_drivers::system::descriptors::command(std::env::current_exe()?);
         command.args(arguments).current_dir(working_folder).env(mirror::VARIABLE, &self.folder);
         command.env(CHILD_VARIABLE, "1");
         if returned.is_some() {

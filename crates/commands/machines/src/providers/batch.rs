@@ -44,7 +44,7 @@ pub fn options(given: &[String]) -> Result<Vec<String>, Failure> {
 
 impl BatchJob {
     pub fn submit(name: String, options: &[String], command: &[String]) -> Result<BatchJob, Failure> {
-        let mut sbatch = Command::new("sbatch");
+        let mut sbatch = splay_drivers::system::descriptors::command("sbatch");
         forget_request(&mut sbatch).current_dir("/").args(["--no-kill", "--output=/dev/null"]).args(options);
         let answer =
             output_of(sbatch.args(["--parsable", "--job-name", &name, "--wrap", &shell_line(command)]))?;

@@ -224,7 +224,7 @@ pub fn report_ready() -> io::Result<()> {
 /// A command without the terminal, so that Ctrl-C reaches this process alone. It gets `at_end` when the OS thread that has
 /// started it ends.
 pub fn detached(program: impl AsRef<OsStr>, at_end: Option<Signal>) -> Command {
-    let mut command = Command::new(program);
+    let mut command = splay_drivers::system::descriptors::command(program);
     // SAFETY: the function only makes system calls.
     unsafe { command.pre_exec(move || Ok(setsid().and_then(|_| set_parent_process_death_signal(at_end))?)) };
     command

@@ -4,7 +4,6 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::{AsFd, OwnedFd};
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -164,7 +163,7 @@ async fn answer(
     }
     let (ours, theirs) = std::os::unix::net::UnixStream::pair()?;
     let end = || theirs.try_clone().map(OwnedFd::from);
-    let mut shell = Command::new("sh")
+    let mut shell = splay_drivers::system::descriptors::command("sh")
         .env_remove(CREDENTIALS_VARIABLE)
         .stdin(end()?)
         .stdout(end()?)

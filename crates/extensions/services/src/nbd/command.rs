@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitCode, Stdio};
+use std::process::{Child, ExitCode, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
@@ -270,8 +270,11 @@ type Running = Arc<Mutex<Option<Child>>>;
 
 /// Starts the command of `--run`. The server stops when the command ends.
 fn start(command: &str, variables: &str, running: &Running, stopper: Stopper) -> io::Result<()> {
-    let mut child =
-        Command::new("sh").arg("-c").arg(format!("{variables}{command}")).stdin(Stdio::inherit()).spawn()?;
+    let mut child = splay_drivers::system::descriptors::command("sh")
+        .arg("-c")
+        .arg(format!("{variables}{command}"))
+        .stdin(Stdio::inherit())
+        .spawn()?;
     let number = child.id();
     // Waiting takes the process's number, because the child itself must stay available for its exit status.
     let (ended, slot) = (child.try_wait()?, running.clone());

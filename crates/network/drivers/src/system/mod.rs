@@ -2,6 +2,7 @@
 
 pub mod addresses;
 pub mod clock;
+pub mod descriptors;
 pub mod file_system;
 pub mod host;
 pub mod memory;
