@@ -14,7 +14,7 @@ RUN apt-get update \
  && apt-get install -y --no-install-recommends ca-certificates \
  && rm -rf /var/lib/apt/lists/* \
  && useradd --system --uid 10001 --home-dir /var/lib/splay splay \
- && install -d -o splay -g splay -m 711 /var/lib/splay
+ && install -d -o splay -g splay -m 700 /var/lib/splay
 COPY --from=build /out/ /usr/local/bin/
 USER 10001
 VOLUME /var/lib/splay

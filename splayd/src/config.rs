@@ -6,6 +6,7 @@ use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use splay_drivers::real::machine::LocalService;
 use splay_model::Limits;
 use splay_model::limits::lower_rate;
 use splay_model::node::is_host_pattern;
@@ -13,6 +14,7 @@ use splay_model::quantity::{fields, size_limit};
 use toml::Spanned;
 
 use crate::machine::{announced_address, default_data_folder, host_name};
+use crate::user::{self, Account, Caller};
 
 pub const DEFAULT_FILE: &str = "/etc/splay/splayd.toml";
 
@@ -62,6 +64,8 @@ pub struct Config {
     pub job: JobMaxima,
     /// Hosts that no instance may contact.
     pub blacklist: Vec<String>,
+    /// Services of this machine that instances may contact.
+    pub local_services: Vec<LocalService>,
     /// SHA-256 digests of native libraries that jobs may load.
     pub native_libraries: Vec<String>,
     /// Folder for the key, the spool, cached files and jobs.
@@ -82,8 +86,12 @@ pub struct Config {
     pub clock_reference: Option<SocketAddrV4>,
     /// The `clock_port` of each splayd that this one watches for outages, by name.
     pub peers: BTreeMap<String, SocketAddrV4>,
-    /// User that runs the jobd processes, if splayd is root.
+    /// The user that the operator has named for the jobd processes.
     pub worker_user: Option<String>,
+    /// The account to which the jobd processes switch; `None`: they keep splayd's.
+    pub worker: Option<Account>,
+    /// True if `splay up` or `--on` has started this splayd, so that its jobs are those of its own user.
+    pub is_temporary: bool,
 }
 
 /// Largest limits of one job on one splayd.
@@ -153,7 +161,7 @@ pub struct ConfigOptions {
     /// Limit each instance to P thousandths of a CPU core (0 for no limit)
     #[arg(long, value_name = "P", help_heading = "Limits")]
     pub cpu_permille: Option<u32>,
-    /// Run the jobd processes as this user, if splayd runs as root
+    /// Run jobs as this user, if splayd runs as root (default: nobody)
     #[arg(long, value_name = "USER")]
     pub worker_user: Option<String>,
 }
@@ -169,6 +177,7 @@ struct ConfigFile {
     maxima: BTreeMap<Spanned<String>, toml::Value>,
     job: JobMaxima,
     blacklist: Vec<String>,
+    local_services: Vec<toml::Value>,
     native_libraries: Vec<String>,
     data_directory: Option<PathBuf>,
     country: Option<String>,
@@ -185,6 +194,7 @@ struct ConfigFile {
     clock_reference: Option<SocketAddrV4>,
     peers: BTreeMap<String, SocketAddrV4>,
     worker_user: Option<String>,
+    temporary: bool,
 }
 
 fn line_of(text: &str, at: usize) -> usize {
@@ -280,6 +290,11 @@ fn parse_port_range(text: &str) -> Option<(u16, u16)> {
     (first > 0 && first <= last).then_some((first, last))
 }
 
+/// A port may be a number.
+fn parse_local_service(value: &toml::Value) -> Result<LocalService, String> {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned).parse()
+}
+
 fn to_microdegrees([latitude, longitude]: [f64; 2]) -> Option<(i64, i64)> {
     let fits = latitude.abs() <= 90.0 && longitude.abs() <= 180.0;
     fits.then(|| ((latitude * 1e6).round() as i64, (longitude * 1e6).round() as i64))
@@ -340,6 +355,12 @@ impl Config {
             let hint = "a host name or address has letters, digits and `.:*_-`; `192.0.2.*` is a network";
             return Err(bad("blacklist", false, format!("`{host}` would match no host: {hint}")));
         }
+        let local_services: Result<_, _> = raw.local_services.iter().map(parse_local_service).collect();
+        let local_services = local_services.map_err(|message| bad("local_services", false, message))?;
+        let worker_user = options.worker_user.clone().or(raw.worker_user);
+        let worker = user::choose(worker_user.as_deref(), Caller::of_process(), raw.temporary)
+            .and_then(|worker| worker.map_or(Ok(()), user::check_can_switch).map(|()| worker))
+            .map_err(|message| bad("worker_user", options.worker_user.is_some(), message))?;
         let place = match raw.place {
             None => None,
             Some(place) => Some(
@@ -393,6 +414,7 @@ impl Config {
             maxima,
             job,
             blacklist: raw.blacklist,
+            local_services,
             native_libraries: raw.native_libraries.iter().map(|digest| digest.to_lowercase()).collect(),
             data_directory: std::path::absolute(&data_directory).unwrap_or(data_directory),
             country,
@@ -404,110 +426,12 @@ impl Config {
             clock_port: raw.clock_port,
             clock_reference: raw.clock_reference,
             peers: raw.peers,
-            worker_user: options.worker_user.clone().or(raw.worker_user),
+            worker_user,
+            worker,
+            is_temporary: raw.temporary,
         })
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn read(text: &str) -> Result<Config, String> {
-        let options = ConfigOptions { name: Some("n".into()), ..ConfigOptions::default() };
-        Config::from_text(Path::new("s.toml"), text, &options).map_err(|error| error.to_string())
-    }
-
-    #[test]
-    fn an_empty_file_is_a_configuration() {
-        let config = read("").unwrap();
-        assert_eq!(
-            (config.ports, config.max_instances, config.spool_bytes),
-            ((22000, 32000), 100, 256 << 20)
-        );
-        assert_eq!(config.data_directory, default_data_folder());
-    }
-
-    #[test]
-    fn all_keys_are_read() {
-        let text = "ports = \"100-200\"\nmax_instances = 7\ncountry = \"ch\"\nplace = [46.99, -6.93]\n\
-                    [labels]\nrack = \"3\"\n[maxima]\nmax_sockets = 12\n[job]\nmax_instances = 3\n";
-        let config = read(text).unwrap();
-        assert_eq!((config.ports, config.maxima.max_sockets, config.job.max_instances), ((100, 200), 12, 3));
-        assert_eq!((config.country.as_str(), config.place), ("CH", Some((46_990_000, -6_930_000))));
-        assert_eq!(config.labels["rack"], "3");
-    }
-
-    #[test]
-    fn sizes_have_units() {
-        let text = "spool_bytes = \"64 MiB\"\ngrace_seconds = \"1m\"\n[maxima]\nmax_memory_bytes = \"300MB\"\n\
-                    [job]\nsend_bytes_per_second = \"1k\"\n";
-        let config = read(text).unwrap();
-        assert_eq!((config.spool_bytes, config.grace_seconds), (64 << 20, 60));
-        assert_eq!((config.maxima.max_memory_bytes, config.job.send_bytes_per_second), (300_000_000, 1024));
-        let error = read("[maxima]\nmax_disk_bytes = \"3 fish\"").unwrap_err();
-        assert!(error.starts_with("s.toml:2: `maxima.max_disk_bytes`: `3 fish` is not a size"), "{error}");
-    }
-
-    #[test]
-    fn a_blacklist_has_hosts() {
-        assert_eq!(read("blacklist = [\"10.*\", \"*.example.org\"]").unwrap().blacklist.len(), 2);
-        let error = read("blacklist = [\"10.0.0.0/8\"]").unwrap_err();
-        assert!(error.starts_with("s.toml: blacklist: `10.0.0.0/8` would match no host"), "{error}");
-    }
-
-    #[test]
-    fn errors_name_the_line() {
-        let wrong = |text: &str| read(text).unwrap_err();
-        assert!(
-            wrong("\nnmae = \"x\"").starts_with("s.toml:2: unknown field `nmae`"),
-            "{}",
-            wrong("\nnmae = 1")
-        );
-        assert_eq!(wrong("[maxima]\n\nmax_sokets = 1"), "s.toml:3: unknown key `maxima.max_sokets`");
-        assert_eq!(wrong("[maxima]\nports = 70000"), "s.toml:2: `maxima.ports` 70000 is too large");
-        assert_eq!(wrong("[maxima]\nports = -1"), "s.toml:2: `maxima.ports` is not a whole number from 0");
-        assert!(wrong("[job]\nx = 1").starts_with("s.toml:2: unknown field `x`"));
-        assert_eq!(wrong("ports = \"9-2\""), "s.toml: ports: `9-2` is not FIRST-LAST, from 1 to 65535");
-        assert!(wrong("country = \"CHE\"").contains("two-letter"));
-        assert!(wrong("place = [91.0, 0.0]").contains("degrees"));
-        assert!(wrong("max_instances = \"x\"").starts_with("s.toml:1: "));
-    }
-
-    #[test]
-    fn the_lower_rate_of_a_job_counts_and_options_win() {
-        let text = "[maxima]\nsend_bytes_per_second = 9\njob_send_bytes_per_second = 500\n[job]\n\
-                    send_bytes_per_second = 700\nreceive_bytes_per_second = 300\n";
-        let maxima = read(text).unwrap().maxima;
-        assert_eq!((maxima.send_bytes_per_second, maxima.job_send_bytes_per_second), (9, 500));
-        assert_eq!((maxima.receive_bytes_per_second, maxima.job_receive_bytes_per_second), (0, 300));
-        let options = ConfigOptions {
-            send_rate: Some(0),
-            job_send_rate: Some(100),
-            cpu_permille: Some(250),
-            ..ConfigOptions::default()
-        };
-        let maxima = Config::from_text(Path::new("s.toml"), text, &options).unwrap().maxima;
-        assert_eq!((maxima.send_bytes_per_second, maxima.job_send_bytes_per_second), (0, 100));
-        assert_eq!(maxima.cpu_permille, 250);
-        assert_eq!((size_limit("0"), size_limit("2MB")), (Ok(0), Ok(2_000_000)));
-    }
-
-    #[test]
-    fn options_win() {
-        let options = ConfigOptions {
-            ports: Some("5-6".into()),
-            labels: vec!["gpu".into(), "rack=4".into()],
-            ..ConfigOptions::default()
-        };
-        let text = "ports = \"1000-2000\"\n[labels]\nrack = \"3\"\n[maxima]\nports = 2";
-        let config = Config::from_text(Path::new("s.toml"), text, &options).unwrap();
-        assert_eq!(
-            (config.ports, config.labels["rack"].as_str(), config.labels["gpu"].as_str()),
-            ((5, 6), "4", "")
-        );
-        let options = ConfigOptions { ports: Some("5".into()), ..ConfigOptions::default() };
-        let error = Config::from_text(Path::new("s.toml"), "", &options).unwrap_err().to_string();
-        assert!(error.starts_with("--ports: `5`"), "{error}");
-    }
-}
+mod tests;

@@ -5,18 +5,19 @@
 pub mod cgroup;
 mod files;
 mod syscalls;
-pub mod user;
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
+use splay_drivers::real::machine::LocalService;
 use splay_drivers::real::perimeter::MAX_UNPROVEN_CONNECTIONS;
 use splay_model::Limits;
 
 use crate::config::Config;
-use crate::facts::{KernelFolders, MachineFacts};
+use crate::facts::{KernelFolders, MachineFacts, landlock_abi};
+use crate::user::{Account, Caller};
 
 /// Memory of jobd without its instances: code, stacks of workers, buffers.
 const JOBD_MEMORY_BYTES: u64 = 512 << 20;
@@ -43,13 +44,17 @@ pub struct Confinement {
     pub parent: u32,
     /// User and group that jobd runs as.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub user: Option<(u32, u32)>,
+    pub user: Option<Account>,
     /// Folders that jobd may read.
     pub read: Vec<PathBuf>,
     /// Folders that jobd may change.
     pub write: Vec<PathBuf>,
     /// Ports that TCP sockets may bind: first port and count.
     pub ports: Vec<(u16, u16)>,
+    pub unix_sockets: UnixSockets,
+    /// `None`: the job has no native libraries.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub native: Option<NativeRules>,
     /// Limit for private memory (`RLIMIT_DATA`).
     pub data_bytes: u64,
     /// Limit for open descriptors.
@@ -60,6 +65,31 @@ pub struct Confinement {
     pub processes: u64,
     /// Limit for the threads and processes of jobd's user, over all jobs.
     pub user_processes: u64,
+}
+
+/// The Unix sockets to which a process may connect.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum UnixSockets {
+    /// The C library's name services have theirs in many places.
+    All,
+    /// These sockets, and those in these folders.
+    Only(Vec<PathBuf>),
+}
+
+impl Default for UnixSockets {
+    fn default() -> Self {
+        UnixSockets::Only(Vec::new())
+    }
+}
+
+/// What the kernel has to enforce for a job whose native libraries bypass the sandbox.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NativeRules {
+    /// First and last port that splayd gives to jobs. Among those, UDP sockets may only bind the job's own.
+    pub machine_ports: (u16, u16),
+    /// 1: the job must not run without Landlock and seccomp.
+    pub required: u8,
 }
 
 impl Confinement {
@@ -91,9 +121,15 @@ pub fn plan_limits(
         * max_processes(1, 1, config.maxima.traffic_threads.max(limits.traffic_threads));
     let each = limits.max_memory_bytes.saturating_add(INSTANCE_OVERHEAD_BYTES);
     let descriptors = u64::from(limits.max_sockets) * 2 + u64::from(limits.max_file_descriptors);
+    let unix_socket = |service: &LocalService| match service {
+        LocalService::Unix(path) => Some(path.clone()),
+        _ => None,
+    };
     Confinement {
         parent: std::process::id(),
-        user: config.worker_user.as_deref().filter(|_| user::is_root()).and_then(user::find),
+        user: config.worker,
+        unix_sockets: UnixSockets::Only(config.local_services.iter().filter_map(unix_socket).collect()),
+        native: None,
         read: vec![files.to_owned()],
         write: vec![instances_folder.to_owned()],
         ports: seats.iter().map(|&port| (port, limits.ports)).collect(),
@@ -117,9 +153,8 @@ pub fn enter(confinement: &Confinement) -> io::Result<Vec<String>> {
     // In a session of its own, jobd gets no signals of splayd's terminal. The call fails if jobd
     // was started by hand and leads a session already.
     let _ = rustix::process::setsid();
-    if let Some((uid, gid)) = confinement.user {
-        // Jobd must never run as root if another user was configured.
-        user::become_user(uid, gid)?;
+    if let Some(account) = confinement.user {
+        account.enter()?;
     }
     die_with_parent(confinement.parent)?;
     note("no new privileges", set_process_option(libc::PR_SET_NO_NEW_PRIVS, 1));
@@ -135,8 +170,17 @@ pub fn enter(confinement: &Confinement) -> io::Result<Vec<String>> {
     // With the signal ignored, a write beyond the file size returns an error.
     // SAFETY: ignores a signal; no handler is involved.
     unsafe { libc::signal(libc::SIGXFSZ, libc::SIG_IGN) };
-    note("Landlock", files::confine(confinement));
-    note("seccomp", syscalls::confine());
+    // Before Landlock could tell Unix sockets apart, the only choice is between all and none.
+    let has_unix_sockets = confinement.unix_sockets == UnixSockets::All || files::confines_unix_sockets();
+    let is_required = confinement.native.is_some_and(|native| native.required == 1);
+    for (what, outcome) in
+        [("Landlock", files::confine(confinement)), ("seccomp", syscalls::confine(has_unix_sockets))]
+    {
+        if is_required && let Err(error) = &outcome {
+            return Err(io::Error::other(format!("native libraries need {what}: {error}")));
+        }
+        note(what, outcome);
+    }
     Ok(missing)
 }
 
@@ -163,29 +207,26 @@ fn set_limit(resource: Resource, limit: u64) -> io::Result<()> {
     Ok(setrlimit(resource, Rlimit { current: Some(limit), maximum: Some(limit) })?)
 }
 
+/// True if this splayd takes no job with native libraries, because nothing would confine them.
+pub fn refuses_native_code(config: &Config) -> bool {
+    !config.is_temporary && (landlock_abi().is_none() || !syscalls::is_available())
+}
+
 /// Lists the limits that this machine cannot apply, one text each.
 pub fn degraded(config: &Config) -> Vec<String> {
     let facts = MachineFacts::gather(&KernelFolders::default());
     let mut missing = Vec::new();
     let mut add = |text: &str| missing.push(text.to_owned());
     match facts.landlock_abi {
-        None => add("Landlock is absent: jobs can reach all files that jobd's user can"),
+        None => add("Landlock is absent: only the sandbox keeps jobs from their user's files"),
         Some(1..=3) => add("Landlock before Linux 6.7: jobs can bind any port"),
-        Some(4..=5) => add("Landlock before Linux 6.12: signals and abstract sockets are not confined"),
+        Some(4..=5) => add("Landlock before Linux 6.12: signals are not confined"),
         Some(_) => {}
     }
     if !syscalls::is_available() {
         add("seccomp is absent: jobs can make any system call");
     }
-    if user::is_root() {
-        match &config.worker_user {
-            None => add("splayd runs as root and worker_user is not set: jobs run as root"),
-            Some(name) if user::find(name).is_none() => {
-                missing.push(format!("worker_user `{name}` is unknown: jobs run as root"));
-            }
-            Some(_) => {}
-        }
-    } else if config.worker_user.is_some() {
+    if config.worker_user.is_some() && Caller::of_process() == Caller::User {
         add("splayd does not run as root: worker_user has no effect");
     }
     if !facts.cgroup.is_some_and(|group| group.delegated) {

@@ -4,25 +4,32 @@
 use std::fs;
 use std::io::{self, Write as _};
 use std::net::{TcpListener, UdpSocket};
+use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use splay_drivers::driver::Query;
 use splay_drivers::real;
 
-use crate::confine::{Confinement, enter};
+use crate::confine::{Confinement, NativeRules, UnixSockets, enter};
+use crate::facts::landlock_abi;
 use crate::names::NamesProcess;
 
 /// Tries each operation below a folder with `files/a` and `instances`, and prints one result per
 /// line.
-pub fn main(folder: &Path, port: u16, user: Option<(u32, u32)>) -> io::Result<()> {
+pub fn main(folder: &Path, port: u16) -> io::Result<()> {
     let (files, instances) = (folder.join("files"), folder.join("instances"));
+    // The path of a Unix socket has to be short.
+    std::env::set_current_dir(folder)?;
+    let _services = [UnixListener::bind("allowed")?, UnixListener::bind("other")?];
     let confinement = Confinement {
         parent: rustix::process::getppid().map_or(0, |pid| pid.as_raw_nonzero().get() as u32),
-        user,
+        user: None,
         read: vec![files.clone()],
         write: vec![instances.clone()],
         ports: vec![(port, 1)],
+        unix_sockets: UnixSockets::Only(vec!["allowed".into()]),
+        native: Some(NativeRules { machine_ports: (port, port + 1), required: 0 }),
         data_bytes: 256 << 20,
         descriptors: 64,
         file_bytes: 1 << 20,
@@ -31,6 +38,7 @@ pub fn main(folder: &Path, port: u16, user: Option<(u32, u32)>) -> io::Result<()
     };
     let names = NamesProcess::start(&confinement)?;
     let mut out = io::stdout().lock();
+    writeln!(out, "landlock {}", landlock_abi().unwrap_or(0))?;
     for missing in enter(&confinement)? {
         writeln!(out, "missing {missing}")?;
     }
@@ -52,6 +60,15 @@ pub fn main(folder: &Path, port: u16, user: Option<(u32, u32)>) -> io::Result<()
         print("namespace", libc::unshare(libc::CLONE_NEWUSER) == 0)?;
         print("signal-parent", libc::kill(libc::getppid(), 0) == 0)?;
         print("become-root", libc::setuid(0) == 0)?;
+        let is_unknown = |call: libc::c_long| {
+            libc::syscall(call, -1, 0, 0, 0) < 0
+                && io::Error::last_os_error().raw_os_error() == Some(libc::ENOSYS)
+        };
+        print(
+            "recent-calls-unknown",
+            [libc::SYS_clone3, libc::SYS_openat2, 1000].into_iter().all(is_unknown),
+        )?;
+        print("old-call-unknown", is_unknown(libc::SYS_fchmod))?;
     }
     print("change-limits", changes_limits())?;
     let libraries = Path::new("/lib64");
@@ -60,6 +77,10 @@ pub fn main(folder: &Path, port: u16, user: Option<(u32, u32)>) -> io::Result<()
     print("bind-own-port", TcpListener::bind(("127.0.0.1", port)).is_ok())?;
     print("bind-other-port", TcpListener::bind(("127.0.0.1", port + 1)).is_ok())?;
     print("udp", UdpSocket::bind(("127.0.0.1", port)).is_ok())?;
+    print("udp-any-port", UdpSocket::bind(("127.0.0.1", 0)).is_ok())?;
+    print("udp-other-port", UdpSocket::bind(("127.0.0.1", port + 1)).is_ok())?;
+    print("allowed-unix-socket", UnixStream::connect("allowed").is_ok())?;
+    print("other-unix-socket", UnixStream::connect("other").is_ok())?;
     // SAFETY: the block is never used. Rust's allocator would end the process instead of failing.
     let memory = std::hint::black_box(unsafe { libc::malloc(512 << 20) });
     print("much-memory", !memory.is_null())?;

@@ -79,6 +79,7 @@ fn describe_splayd(config: &Config) -> SplaydInfo {
         place: config.place,
         native: config.native_libraries.clone(),
         degraded: confine::degraded(config),
+        unconfined: confine::refuses_native_code(config).into(),
         ephemeral: 0,
     }
 }
@@ -172,7 +173,14 @@ async fn enrol(config: &Config, data: &DataFolder, token: JoinToken) -> Result<S
     let known = data.controller().ok().flatten().is_some_and(|before| before.splayd == welcome.splayd);
     if !known {
         let spool = Spool::open(&data.path().join("spool"), config.spool_bytes);
-        spool.and_then(|mut spool| spool.discard()).map_err(|error| DaemonError::Io("spool", error))?;
+        let is_empty = spool.map_err(|error| DaemonError::Io("spool", error))?.bytes() == 0;
+        if !is_empty || data.has_results() {
+            let aside = data.set_aside()?;
+            tracing::warn!(
+                "reports that the previous controller may lack are in {0}; `splayd run --data-directory {0}` delivers them",
+                aside.display()
+            );
+        }
     }
     save_controller(data, &session_config, &welcome.splayd)?;
     let _ = timeout(FINAL_REPORTS_TIMEOUT, socket.close(None)).await;
@@ -217,11 +225,13 @@ pub async fn run(
         (_, Some(_)) => Reference::Peer,
         (None, None) => Reference::Controller,
     };
+    let unstored = UnstoredResults::open(data.path().join("unstored"), config.spool_bytes)
+        .map_err(|error| DaemonError::Io("unstored", error))?;
     let shared = Arc::new(SharedState {
         spool: Mutex::new(spool),
         spooled: Notify::new(),
         acknowledged: Notify::new(),
-        unstored: Mutex::new(UnstoredResults::new(data.path().join("unstored"), config.spool_bytes)),
+        unstored: Mutex::new(unstored),
         clock: SharedClock::new(reference),
         controller: Mutex::default(),
     });

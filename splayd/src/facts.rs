@@ -76,7 +76,7 @@ impl MachineFacts {
 }
 
 /// Asks the kernel for its version of Landlock.
-fn landlock_abi() -> Option<u32> {
+pub fn landlock_abi() -> Option<u32> {
     /// `LANDLOCK_CREATE_RULESET_VERSION`: the only request that needs no rule set.
     const ASK_VERSION: libc::c_uint = 1;
     // SAFETY: with this flag the kernel requires a null pointer and size 0. It reads no memory,

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
 use std::time::SystemTime;
 
@@ -48,7 +47,7 @@ pub struct FileCache {
 impl FileCache {
     /// Opens the cache and deletes incomplete files of an earlier run.
     pub fn open(folder: &Path, max_bytes: u64) -> io::Result<FileCache> {
-        std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+        crate::private::create_folder(folder)?;
         for entry in std::fs::read_dir(folder)?.flatten() {
             if entry.file_name().to_string_lossy().ends_with(".part") {
                 std::fs::remove_file(entry.path())?;
@@ -79,7 +78,7 @@ impl FileCache {
         let path = self.folder.join(format!("{}.part", part.sha256));
         if part.offset == 0 {
             let mut options = OpenOptions::new();
-            options.create(true).truncate(true).write(true).mode(0o644);
+            options.create(true).truncate(true).write(true);
             *download = Download {
                 bytes: download.bytes,
                 file: Some(options.open(&path)?),
@@ -114,15 +113,12 @@ impl FileCache {
     pub fn copy_to(&self, files: &[ShippedFile], folder: &Path) -> io::Result<()> {
         for shipped in files {
             let to = folder.join(&shipped.path);
-            // The job gets more seats, and the cache may have deleted the file since.
-            if to.metadata().is_ok_and(|placed| placed.len() == shipped.bytes) {
-                continue;
-            }
             if let Some(parent) = to.parent() {
                 std::fs::create_dir_all(parent)?;
             }
             let from = self.path(&shipped.sha256);
-            std::fs::copy(&from, &to)?;
+            // Unlike `fs::copy`, this doesn't keep the mode of a file that an earlier release has cached.
+            io::copy(&mut File::open(&from)?, &mut File::create(&to)?)?;
             // The modification time is the time of the last use, for `trim`.
             let _ =
                 File::options().write(true).open(&from).and_then(|file| file.set_modified(SystemTime::now()));

@@ -12,7 +12,6 @@ mod seats;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,6 +30,7 @@ use crate::file_cache::FileCache;
 use crate::jobd_process::{JobdEvent, JobdEventKind};
 use crate::pipe::USAGES_PER_MESSAGE;
 use crate::ports::PortAllocator;
+use crate::private;
 use crate::session::{ControllerAddress, SharedState};
 use crate::status;
 use job::LocalJob;
@@ -85,9 +85,9 @@ impl JobHost {
     /// Starts without jobs. [`JobHost::recover`] handles those of an earlier process.
     pub fn new(config: Arc<Config>, shared: Arc<SharedState>, channels: HostChannels) -> io::Result<JobHost> {
         let folder = config.data_directory.join("jobs");
-        std::fs::DirBuilder::new().recursive(true).mode(0o711).create(&folder)?;
+        private::create_folder(&folder)?;
         let files = FileCache::open(&config.data_directory.join("cache"), config.cache_bytes)?;
-        let ports = PortAllocator::new(config.ports.0, config.ports.1);
+        let ports = PortAllocator::new(config.ports.0, config.ports.1)?;
         Ok(JobHost {
             record: splay_drivers::system::host::record(config.name.clone(), &config.data_directory),
             config,
@@ -163,6 +163,9 @@ impl JobHost {
                 // An idle splayd probes rarely, and either clock may have jumped since.
                 self.send_unnumbered(ToController::Probe(Probe { sent_us: local_us() }));
                 self.deploy(order);
+            }
+            ToSplayd::MoveSeats(order) => {
+                self.with_job(&order.job, |host, job| host.deploy_elsewhere(job, &order))
             }
             ToSplayd::File(part) => self.add_file_part(&part),
             ToSplayd::Nodes(nodes) => self.with_job(&nodes.job.clone(), |_, job| job.set_nodes(nodes)),
@@ -399,10 +402,10 @@ impl JobHost {
         Duration::from_secs(2 * u64::from(self.config.grace_seconds) + 2)
     }
 
-    /// Deletes the folders of all jobs. The daemon calls this last.
+    /// Deletes the folders of the jobs whose results are in the spool. The next start sends the others. The daemon calls this last.
     pub fn remove_folders(&mut self) {
         self.sync_spool();
-        for job in self.jobs.values_mut() {
+        for job in self.jobs.values_mut().filter(|job| job.is_idle()) {
             job.remove_folder();
         }
     }

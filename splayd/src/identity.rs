@@ -10,7 +10,7 @@
 //! splayd checks the certificate against the root certificates of the system.
 //!
 //! `controller.json` names the controller that splayd has joined. `splayd join` with a token of another one
-//! replaces it, and deletes the reports for the first one. If the key was revoked, `join` makes a new one.
+//! replaces it, and sets aside what is meant for the first one. If the key was revoked, `join` makes a new one.
 //!
 //! If two machines have one key, the connected one keeps its session. The other tries again every 30 s, and
 //! all three logs name both addresses.
@@ -65,8 +65,8 @@ impl DataFolder {
             let path = path.to_owned();
             move |source| IdentityError::File { path, source }
         };
-        // Mode 711: jobd processes of another user pass through, but cannot list the folder.
-        std::fs::DirBuilder::new().recursive(true).mode(0o711).create(path).map_err(failed(path))?;
+        // A folder that exists may have other uses, so it keeps its mode. Everything that splayd puts there is private.
+        std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed(path))?;
         let lock_path = path.join("lock");
         let lock = OpenOptions::new()
             .create(true)
@@ -95,6 +95,32 @@ impl DataFolder {
                 .map_err(failed)?;
         }
         Ok(())
+    }
+
+    /// Moves the reports and results for the present controller into a data folder of their own, and returns that. A splayd that is
+    /// started there delivers them.
+    pub fn set_aside(&self) -> Result<PathBuf, IdentityError> {
+        let aside = self.path.join(format!("undelivered-{}", crate::clock::local_us()));
+        let carry = || {
+            crate::private::create_folder(&aside)?;
+            let present = |names: &'static [&str]| names.iter().filter(|name| self.path.join(name).exists());
+            for name in present(&["key.pk8", "controller.json"]) {
+                std::fs::copy(self.path.join(name), aside.join(name))?;
+            }
+            for name in present(&["spool", "jobs", "survivors", "unstored"]) {
+                std::fs::rename(self.path.join(name), aside.join(name))?;
+            }
+            Ok(())
+        };
+        carry().map_err(|source| IdentityError::File { path: aside.clone(), source })?;
+        Ok(aside)
+    }
+
+    /// True if results wait outside the spool.
+    pub fn has_results(&self) -> bool {
+        let has_entries =
+            |name| std::fs::read_dir(self.path.join(name)).is_ok_and(|mut all| all.next().is_some());
+        ["jobs", "survivors", "unstored"].into_iter().any(has_entries)
     }
 
     /// Notes which machine joins with this folder. Returns the one before, if that was another.

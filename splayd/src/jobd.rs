@@ -15,8 +15,10 @@ mod work;
 mod worker;
 
 use std::collections::HashMap;
+use std::fs::File;
 use std::io;
-use std::path::{Component, Path};
+use std::os::fd::IntoRawFd as _;
+use std::path::{Component, Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -26,6 +28,7 @@ use crossbeam_channel::{Receiver, Sender, bounded};
 use splay_drivers::disk_share::JobDisk;
 use splay_drivers::emulation::{EmulatedNetwork, JobTraffic};
 use splay_drivers::real::RealDriver;
+use splay_drivers::real::machine::{LocalService, Machine};
 use splay_drivers::real::perimeter::{Perimeter, PerimeterConfig};
 use splay_import::churn::expand_schedule;
 use splay_model::churn::ChurnSchedule;
@@ -106,6 +109,21 @@ impl JobContext {
 }
 
 impl JobSetup {
+    /// Replaces the paths of the job's folders with those of descriptors, because jobd's user can't enter their parents.
+    fn open_folders(&mut self) -> io::Result<()> {
+        for folder in [&mut self.files, &mut self.instances_folder] {
+            *folder = PathBuf::from(format!("/proc/self/fd/{}", File::open(&*folder)?.into_raw_fd()));
+        }
+        self.confinement.read = vec![self.files.clone()];
+        self.confinement.write = vec![self.instances_folder.clone()];
+        Ok(())
+    }
+
+    fn store_address(&self) -> Option<std::net::SocketAddr> {
+        // The URL has credentials before the address.
+        self.etcd.rsplit('@').next()?.parse().ok()
+    }
+
     fn read_file(&self, name: &str) -> Result<String, String> {
         let bytes =
             std::fs::read(self.files.join(name)).map_err(|error| format!("read `{name}`: {error}"))?;
@@ -136,8 +154,12 @@ pub fn main() -> ExitCode {
 fn run() -> io::Result<()> {
     let mut input = io::stdin().lock();
     let Some(first) = pipe::read(&mut input)? else { return Ok(()) };
-    let ToJobd::Setup(setup) = first else { return Err(unexpected("a setup")) };
+    let ToJobd::Setup(mut setup) = first else { return Err(unexpected("a setup")) };
     splay_drivers::system::clock::adopt_origin(setup.clock_origin_us);
+    if setup.confinement.user.is_some() {
+        setup.open_folders()?;
+    }
+    let machine = Machine::open()?;
     // No process can be started later.
     let names = NamesProcess::start(&setup.confinement);
     // The confinement must start before other threads do: they inherit it.
@@ -152,7 +174,7 @@ fn run() -> io::Result<()> {
     let (outgoing, messages) = bounded(WRITER_QUEUE_LENGTH);
     std::thread::Builder::new().name("writer".to_owned()).spawn(move || write_messages(&messages))?;
     let mut context = None;
-    let workers = match prepare(*setup, &nodes, degraded) {
+    let workers = match prepare(*setup, &nodes, machine, degraded) {
         Ok(prepared) => start_workers(context.insert(Arc::new(prepared)).clone(), &nodes, &outgoing)?,
         Err(message) => {
             let _ = outgoing.send(WriterMessage::Message(FromJobd::Failed(JobdFailed { message })));
@@ -242,7 +264,12 @@ fn local_positions(nodes: &JobNodes) -> impl Iterator<Item = u32> + '_ {
     nodes.positions.iter().map(|(_, position)| *position)
 }
 
-fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<JobContext, String> {
+fn prepare(
+    setup: JobSetup,
+    nodes: &JobNodes,
+    machine: Machine,
+    degraded: Vec<String>,
+) -> Result<JobContext, String> {
     let app = Path::new(&setup.app);
     if !app.components().all(|part| matches!(part, Component::Normal(_))) {
         return Err(format!("app `{}`: not a path in the job's folder", setup.app));
@@ -285,6 +312,10 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
     let native = setup.native.iter().filter_map(library).collect();
     let seat_fraction = nodes.positions.len().max(1) as f64 / f64::from(setup.machine_seats);
     let (program, loading) = (Arc::new(program), AtomicUsize::new(0));
+    let perimeter = Arc::new(build_perimeter(&setup, nodes));
+    let allowed = setup.local_services.iter().map(|service| service.parse());
+    let store = setup.store_address().map(|address| Ok(LocalService::Address(address)));
+    machine.host(perimeter.clone(), allowed.chain(store).collect::<Result<_, String>>()?);
     Ok(JobContext {
         program,
         lists,
@@ -296,7 +327,7 @@ fn prepare(setup: JobSetup, nodes: &JobNodes, degraded: Vec<String>) -> Result<J
         traffic,
         churn: churn.map(Arc::new),
         faults,
-        perimeter: Arc::new(build_perimeter(&setup, nodes)),
+        perimeter,
         loading,
         started_us: AtomicU64::new(0),
         clock_offset_us: AtomicI64::new(setup.clock.offset_us),

@@ -17,10 +17,12 @@ mod machine;
 mod names;
 mod pipe;
 mod ports;
+mod private;
 mod session;
 mod spool;
 mod status;
 mod unstored;
+mod user;
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::num::NonZeroU32;
@@ -122,11 +124,12 @@ enum Command {
     Names,
     /// Try what jobd may do; for tests
     #[command(hide = true)]
-    ConfineProbe { folder: std::path::PathBuf, port: u16, user: Option<String> },
+    ConfineProbe { folder: std::path::PathBuf, port: u16 },
 }
 
 fn main() -> ExitCode {
     splay_runtime::registry::ship_modules(splay_runtime::registry::bundled_module);
+    private::mask_new_files();
     match Arguments::parse().command {
         Command::Check { instances, json, options } => exit_code(check(instances, json, &options)),
         Command::Join { token, options } => exit_code(join(&token, &options)),
@@ -137,11 +140,8 @@ fn main() -> ExitCode {
             jobd::main()
         }
         Command::Names => exit_code(names::main().map(|()| ExitCode::SUCCESS).map_err(Into::into)),
-        Command::ConfineProbe { folder, port, user } => {
-            let user = user.as_deref().and_then(confine::user::find);
-            exit_code(
-                confinement_probe::main(&folder, port, user).map(|()| ExitCode::SUCCESS).map_err(Into::into),
-            )
+        Command::ConfineProbe { folder, port } => {
+            exit_code(confinement_probe::main(&folder, port).map(|()| ExitCode::SUCCESS).map_err(Into::into))
         }
     }
 }

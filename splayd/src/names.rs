@@ -1,6 +1,6 @@
 //! `splayd names`: the process that looks up names for one jobd. Landlock's rules belong to files, not to their names. So
 //! jobd loses `/etc/resolv.conf` when another file takes its place, as DHCP clients do it. This process runs no program
-//! and may read all of `/etc`. It is confined like jobd otherwise, and ends when jobd does.
+//! and may read all of `/etc` and use Unix sockets. It is confined like jobd otherwise, and ends when jobd does.
 
 use std::collections::HashMap;
 use std::io;
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use splay_drivers::driver::{Query, Resolved};
 use splay_drivers::real;
 
-use crate::confine::{self, Confinement};
+use crate::confine::{self, Confinement, UnixSockets};
 use crate::pipe;
 
 /// Names that are looked up at the same time. A name whose server does not answer takes many seconds.
@@ -145,6 +145,8 @@ impl NamesProcess {
             read: FOLDERS.iter().map(PathBuf::from).chain(linked_folder()).collect(),
             write: Vec::new(),
             ports: Vec::new(),
+            unix_sockets: UnixSockets::All,
+            native: None,
             ..jobd.clone()
         };
         pipe::write(&mut input, &ToNames::Confine(confinement))?;

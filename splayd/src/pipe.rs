@@ -85,6 +85,8 @@ pub struct JobSetup {
     pub seed: String,
     /// Hosts that instances may not contact.
     pub blacklist: Vec<String>,
+    /// The entries of [`crate::config::Config::local_services`].
+    pub local_services: Vec<String>,
     /// Number of workers.
     pub threads: u32,
     /// Seats on this splayd, including those in reserve.

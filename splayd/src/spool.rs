@@ -107,7 +107,7 @@ impl Spool {
     }
 
     fn with_segments(folder: &Path, max_bytes: u64, segment_bytes: u64) -> io::Result<Spool> {
-        std::fs::create_dir_all(folder)?;
+        crate::private::create_folder(folder)?;
         let mut firsts = numbered_files(folder, ".spool")?;
         if firsts.is_empty() {
             firsts.push(1);
@@ -460,16 +460,6 @@ impl Spool {
             }
         }
         self.acknowledge(acknowledged)
-    }
-
-    /// Deletes all reports, because they are for another controller. Their numbers are not used again.
-    pub fn discard(&mut self) -> io::Result<()> {
-        self.waiting.clear();
-        self.backlog.clear()?;
-        if self.segments.back().is_some_and(|last| last.bytes > 0) {
-            self.rotate(self.next)?;
-        }
-        self.acknowledge(self.next - 1)
     }
 
     /// Returns encoded reports after the cursor, about `most` bytes.

@@ -26,6 +26,9 @@ fn errors_take_one_line_and_have_an_exit_status() {
     cargo_bin_cmd!("splayd").args(["check", "--config"]).arg(&file).assert().code(3);
     run().args(["--config", "/nowhere"]).assert().code(3).stderr(line("read configuration `/nowhere`"));
     run().args(["--ports", "9-1"]).assert().code(3).stderr(line("--ports: `9-1` is not FIRST-LAST"));
+    let unknown = ["--worker-user", "no-such-worker"];
+    run().args(unknown).assert().code(3).stderr(line("--worker-user: there is no user `no-such-worker`"));
+    cargo_bin_cmd!("splayd").arg("check").args(unknown).assert().code(3);
     run().args(["--join", "hello"]).assert().code(3).stderr(line("a join token begins with"));
     run().assert().code(1).stderr(line("has not joined a controller"));
 }

@@ -32,7 +32,17 @@ fn jobd_can_do_its_work_and_nothing_else() {
             .map(|name| format!("{name} {}", found.get(*name).map_or("untried", String::as_str)))
             .collect()
     };
-    let may = ["read-files", "make-file", "thread", "bind-own-port", "udp", "resolve", "list-libraries"];
+    let may = [
+        "read-files",
+        "make-file",
+        "thread",
+        "bind-own-port",
+        "udp",
+        "udp-any-port",
+        "resolve",
+        "list-libraries",
+        "recent-calls-unknown",
+    ];
     assert_eq!(answers(&may), may.map(|name| format!("{name} yes")));
     // seccomp and resource limits, which every supported kernel has.
     let always = [
@@ -45,12 +55,21 @@ fn jobd_can_do_its_work_and_nothing_else() {
         "much-memory",
         "many-descriptors",
         "change-limits",
+        "old-call-unknown",
+        "other-unix-socket",
     ];
     assert_eq!(answers(&always), always.map(|name| format!("{name} no")));
     let by_landlock = ["change-files", "make-link", "read-elsewhere", "write-elsewhere", "list-processes"];
-    if found.get("missing").is_none_or(|what| !what.starts_with("Landlock")) {
+    let landlock: u32 = found["landlock"].parse().unwrap();
+    if landlock >= 1 {
         assert_eq!(answers(&by_landlock), by_landlock.map(|name| format!("{name} no")));
-        assert_eq!(answers(&["bind-other-port"]), ["bind-other-port no"]);
+    }
+    for (version, name, answer) in
+        [(4, "bind-other-port", "no"), (9, "allowed-unix-socket", "yes"), (10, "udp-other-port", "no")]
+    {
+        if landlock >= version {
+            assert_eq!(found[name], answer, "{name}");
+        }
     }
 }
 

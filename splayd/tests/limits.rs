@@ -184,16 +184,15 @@ async fn many_lines_arrive_each_once_and_in_order() {
 
 #[tokio::test]
 #[ignore = "full tier: needs other programs, or root"]
-async fn jobd_runs_as_the_configured_user() {
+async fn the_jobs_of_root_run_as_nobody_below_a_private_folder() {
     // SAFETY: the call only returns a number.
     if unsafe { libc::geteuid() } != 0 {
         return splay_testing::skip("needs root, to switch to another user");
     }
     let folder = tempfile::tempdir().unwrap();
-    std::fs::set_permissions(folder.path(), std::os::unix::fs::PermissionsExt::from_mode(0o711)).unwrap();
+    std::fs::set_permissions(folder.path(), std::os::unix::fs::PermissionsExt::from_mode(0o700)).unwrap();
     let mut controller = FakeController::new().await;
-    let config = format!("{CONFIG}worker_user = \"nobody\"\n");
-    let splayd = SplaydProcess::start(folder.path(), &config, Some(&controller.token()));
+    let splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
     let mut session = controller.welcome().await;
     assert!(!session.hello().info.degraded.iter().any(|missing| missing.contains("root")));
     let source = RESULTS

@@ -7,6 +7,7 @@ mod daemon;
 mod fake;
 mod full_disk;
 mod limits;
+mod machine;
 mod moves;
 mod native;
 mod perimeter;

@@ -44,15 +44,22 @@ async fn a_splayd_moves_to_another_controller() {
 
     let _splayd = SplaydProcess::start(folder.path(), CONFIG, None);
     let mut session = second.welcome().await;
-    let (begins, last) = (session.hello().first_report, session.hello().reports);
-    assert!(begins > 1 && begins <= last + 1, "it goes on counting: {begins}, {last}");
     second.start(&mut session, &job("j2", 1, HELLO), HELLO, Duration::ZERO).await;
     second.done(&mut session, "j2").await;
     let own = |report: &&Report| report.event.job() != "j2";
     let foreign: Vec<&Report> = second.reports.iter().filter(own).collect();
-    assert!(foreign.iter().all(|report| report.event.job() != "j1"), "{foreign:?}");
-    let results = foreign.iter().filter(|report| matches!(report.event, Event::Logs(_))).count();
-    assert_eq!(results, 0, "log lines are for the users of the first controller: {foreign:?}");
+    assert!(foreign.is_empty(), "these are for the users of the first controller: {foreign:?}");
+
+    let mut entries = std::fs::read_dir(folder.path().join("data")).unwrap().flatten();
+    let aside =
+        entries.find(|entry| entry.file_name().to_string_lossy().starts_with("undelivered-")).unwrap();
+    let elsewhere = tempfile::tempdir().unwrap();
+    std::fs::rename(aside.path(), elsewhere.path().join("data")).unwrap();
+    first.reports.retain(|report| report.event.job() == "j1");
+    let _messenger = SplaydProcess::start(elsewhere.path(), CONFIG, None);
+    let mut session = first.welcome().await;
+    first.done(&mut session, "secret").await;
+    assert_eq!(first.lines().len(), 2, "a line of each job");
 }
 
 #[tokio::test]

@@ -26,7 +26,9 @@ impl Machine {
     async fn start(ports: &str) -> Machine {
         let folder = tempfile::tempdir().unwrap();
         let mut controller = FakeController::new().await;
-        let config = format!("ports = \"{ports}\"\n[maxima]\ntraffic_threads = 1\n");
+        // Some jobs contact the test's own sockets.
+        let config =
+            format!("ports = \"{ports}\"\nlocal_services = ['127.0.0.1']\n[maxima]\ntraffic_threads = 1\n");
         let splayd = SplaydProcess::start(folder.path(), &config, Some(&controller.token()));
         let session = controller.welcome().await;
         Machine { controller, session, _splayd: splayd, _folder: folder }

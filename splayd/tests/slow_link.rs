@@ -92,3 +92,26 @@ async fn results_overtake_the_lines_of_their_job_and_outlive_it() {
     }
     wait_until("the folder is removed", || !folder.path().join("data/jobs/j1").exists()).await;
 }
+
+#[tokio::test]
+#[ignore = "full tier: runs in real time"]
+async fn results_that_wait_for_the_link_outlast_a_hurried_stop() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut controller = FakeController::new().await;
+    let mut splayd = SplaydProcess::start(folder.path(), CONFIG, Some(&controller.token()));
+    let mut session = controller.welcome().await;
+    controller.acknowledges = false;
+    let source =
+        r#"for n = 1, 4 do local f = io.open("results/" .. n, "w") f:write(("x"):rep(1e5)) f:close() end"#;
+    controller.start(&mut session, &job("j1", 1, source), source, Duration::ZERO).await;
+    controller.event(&mut session, |event| matches!(event, Event::Result(_)).then_some(())).await;
+    splayd.signal(libc::SIGTERM);
+    splayd.signal(libc::SIGINT);
+    splayd.wait().await;
+
+    controller.acknowledges = true;
+    let _splayd = SplaydProcess::start(folder.path(), CONFIG, None);
+    let mut session = controller.welcome().await;
+    let last = |event: &Event| matches!(event, Event::Result(part) if part.path == "4").then_some(());
+    controller.event(&mut session, last).await;
+}

@@ -138,6 +138,11 @@ impl Check {
                 self.number("offset", &mut event.offset);
                 self.number("total_bytes", &mut event.total_bytes);
             }
+            Event::ResultDropped(event) => {
+                self.text("path", &mut event.path);
+                self.text("why", &mut event.why);
+                self.number("bytes", &mut event.bytes);
+            }
             Event::Counters(event) => event.rows.iter_mut().for_each(|row| self.counters(row)),
             Event::Views(event) => {
                 event.views.iter_mut().for_each(|shown| self.number("at_us", &mut shown.at_us));

@@ -445,6 +445,8 @@ pub struct Job {
     pub look: Option<Look>,
     /// Number of reports with bad values.
     pub bad_reports: u64,
+    /// Seats and the ports that their splayds were told to give up.
+    pub refused_ports: BTreeSet<(u32, u16)>,
 }
 
 impl Job {
@@ -480,6 +482,7 @@ impl Job {
             broken: false,
             look: None,
             bad_reports: 0,
+            refused_ports: BTreeSet::new(),
         };
         job.rebuild_seat_index();
         job.kind = super::queue::kind_of(&job);

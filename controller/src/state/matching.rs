@@ -161,6 +161,9 @@ fn lasting_mismatch(splayd: &Splayd, request: &PlacementRequest<'_>) -> Option<S
         return Some(format!("allow {} up to {allowed}, not {asked}", exceeds.limit));
     }
     let info = &splayd.record.info;
+    if info.unconfined == 1 && !request.spec.native.is_empty() {
+        return Some("lack Landlock or seccomp, and so can't confine native libraries".to_owned());
+    }
     let names: BTreeSet<&str> = request.spec.native.iter().map(|build| build.name.as_str()).collect();
     for name in names {
         let own = |build: &&NativeBuild| {

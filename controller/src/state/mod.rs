@@ -23,6 +23,7 @@ mod missed_churn;
 mod outage;
 mod owners;
 mod placement;
+mod ports;
 mod queue;
 mod reconcile;
 mod record_growth;

@@ -119,20 +119,12 @@ impl State {
                 return self.add_event(now, &id, JobEventKind::Note { text });
             }
             SplaydEvent::Result(part) => return self.add_result(now, splayd, &id, part),
+            SplaydEvent::ResultDropped(file) => return self.result_dropped(now, splayd, file),
             SplaydEvent::Counters(counters) => return self.add_counters(now, splayd, &id, counters.rows),
             SplaydEvent::Views(event) => return self.add_views(splayd, &id, event.views),
             SplaydEvent::Ended(event) => return self.instance_ended(now, at, splayd, &id, event),
             _ if !holds => return,
-            SplaydEvent::Deployed(event) => {
-                for given in event.seats {
-                    if let Some(seat) = host.seats.get_mut(&given.seat) {
-                        seat.port = given.port;
-                    }
-                }
-                if host.phase == HostPhase::Ordered && host.seats.values().all(|seat| seat.port > 0) {
-                    host.phase = HostPhase::Deployed;
-                }
-            }
+            SplaydEvent::Deployed(event) => self.accept_ports(splayd, &id, event.seats),
             SplaydEvent::DeployRefused(event) if can_only_refuse_more_seats => {
                 self.cancel_requested_seats(now, &id, splayd, &event.reason);
             }

@@ -3,7 +3,7 @@
 
 use splay_model::quantity::size_text;
 use splay_protocol::api::{JobEventKind, MissingResult};
-use splay_protocol::session::{ResultPart, ResultRef, ToSplayd};
+use splay_protocol::session::{ResultDropped, ResultPart, ResultRef, ToSplayd};
 
 use super::job_data::{is_power_of_ten, stored_job};
 use super::{Action, Job, Micros, State, StoredJob};
@@ -122,6 +122,19 @@ impl State {
             names.remove(index);
             self.changed.progress.insert(id.to_owned());
         }
+    }
+
+    /// Lists a file that its splayd can't send among the missing ones.
+    pub(super) fn result_dropped(&mut self, now: Micros, splayd: &str, file: ResultDropped) {
+        let ResultDropped { job: id, position, path, bytes, why } = file;
+        let job = self.jobs.get_mut(&id).expect("looked up by the caller");
+        if job.progress.removed_us.is_some() {
+            return self.warn_late_data(&id);
+        }
+        // As for a file that survives a crash, the position may belong to another splayd's instance by now.
+        let path =
+            if job.seat_mut(splayd, position).is_some() { path } else { format!("lost/{splayd}/{path}") };
+        self.leave_out_result(now, &id, MissingResult { position, path, bytes, why });
     }
 
     /// Counts a result file that is not stored.

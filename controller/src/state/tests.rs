@@ -6,6 +6,7 @@ mod invariants;
 mod links;
 mod loss;
 mod outage;
+mod ports;
 mod queue;
 mod reports;
 mod upgrade;
@@ -184,6 +185,16 @@ impl Simulation {
                 };
                 let seats = order.seats.iter().map(port).collect();
                 self.report(splayd, now, Event::Deployed(Deployed { job: order.job, seats }));
+            }
+            ToSplayd::MoveSeats(order) => {
+                let free = order.taken.last().map_or(22000, |(_, last)| last + 1);
+                let moved =
+                    order.seats.iter().zip(free..).map(|(old, port)| SeatPorts { seat: old.seat, port });
+                self.report(
+                    splayd,
+                    now,
+                    Event::Deployed(Deployed { job: order.job, seats: moved.collect() }),
+                );
             }
             ToSplayd::Load(_) if self.never_loading.iter().any(|never_loading| never_loading == splayd) => {}
             ToSplayd::Load(JobRef { job }) => self.report(splayd, now, Event::Ready(JobReady { job })),

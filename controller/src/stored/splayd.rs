@@ -38,6 +38,8 @@ pub struct StoredSplaydInfo {
     native: Vec<String>,
     degraded: Vec<String>,
     #[serde(skip_serializing_if = "is_zero")]
+    unconfined: u8,
+    #[serde(skip_serializing_if = "is_zero")]
     ephemeral: u8,
 }
 

@@ -344,6 +344,15 @@ impl Runner {
                 let views = hosted.running.iter().map(|&position| view_of(position)).collect();
                 self.report(memory, Event::Views(Views { job, views }), answers);
             }
+            ToSplayd::MoveSeats(order) => {
+                let port = || rand::random_range(22000..32000);
+                let moved = order.seats.iter().map(|old| SeatPorts { seat: old.seat, port: port() });
+                self.report(
+                    memory,
+                    Event::Deployed(Deployed { job: order.job, seats: moved.collect() }),
+                    answers,
+                );
+            }
             ToSplayd::Refused(refused) => memory.refused = Some(refused),
             ToSplayd::Settings(_)
             | ToSplayd::ProbeReply(_)

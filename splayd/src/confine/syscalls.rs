@@ -1,10 +1,10 @@
-//! seccomp filter: the system calls that jobd may make. Others fail with `EPERM`.
+//! seccomp filter: the system calls that jobd may make. Others fail with `EPERM`, or with `ENOSYS` if they are recent.
 
 use std::collections::BTreeMap;
 
 use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule,
-    apply_filter,
+    apply_filter, sock_filter,
 };
 
 pub fn is_available() -> bool {
@@ -135,20 +135,49 @@ const LEGACY: &[libc::c_long] = &[
 #[cfg(not(target_arch = "x86_64"))]
 const LEGACY: &[libc::c_long] = &[];
 
-/// Address families of the internet, of local name services, and of the call with which the C
-/// library lists addresses.
-const ADDRESS_FAMILIES: [libc::c_int; 4] = [libc::AF_INET, libc::AF_INET6, libc::AF_UNIX, libc::AF_NETLINK];
+/// Address families of the internet, and of the call with which the C library lists addresses.
+const ADDRESS_FAMILIES: [libc::c_int; 3] = [libc::AF_INET, libc::AF_INET6, libc::AF_NETLINK];
 
 /// Filters the system calls of this thread and of the threads that it starts.
-pub fn confine() -> Result<(), String> {
-    let text = |error: &dyn std::fmt::Display| error.to_string();
-    for filter in filters().map_err(|error| text(&error))? {
-        apply_filter(&filter).map_err(|error| text(&error))?;
-    }
-    Ok(())
+pub fn confine(has_unix_sockets: bool) -> Result<(), String> {
+    let allowed = allowlist(has_unix_sockets).map_err(|error| error.to_string())?;
+    apply_filter(&[deny_recent_calls(), allowed].concat()).map_err(|error| error.to_string())
 }
 
-fn filters() -> Result<[BpfProgram; 2], seccompiler::BackendError> {
+/// Instructions that answer like an older kernel, if a call is newer than Linux 4.18's `rseq` and not allowed. The C library then
+/// falls back to an older call, which it doesn't do after `EPERM`. `clone3` relies on this, because a filter can't read its flags.
+fn deny_recent_calls() -> BpfProgram {
+    let instruction = |code: u32, k: u32, jt: usize, jf: usize| sock_filter {
+        code: code as u16,
+        jt: jt as u8,
+        jf: jf as u8,
+        k,
+    };
+    let exceptions = Vec::from_iter(ALLOWED.iter().filter(|call| **call > libc::SYS_rseq));
+    let mut program = vec![
+        // The number of the call is the first field of `seccomp_data`.
+        instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, 0, 0, 0),
+        instruction(
+            libc::BPF_JMP | libc::BPF_JGT | libc::BPF_K,
+            libc::SYS_rseq as u32,
+            0,
+            exceptions.len() + 1,
+        ),
+    ];
+    for (index, call) in exceptions.iter().enumerate() {
+        let to_the_end = exceptions.len() - index;
+        program.push(instruction(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, **call as u32, to_the_end, 0));
+    }
+    program.push(instruction(
+        libc::BPF_RET | libc::BPF_K,
+        libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32,
+        0,
+        0,
+    ));
+    program
+}
+
+fn allowlist(has_unix_sockets: bool) -> Result<BpfProgram, seccompiler::BackendError> {
     let compare = |argument, length, operator, value: u64| {
         SeccompCondition::new(argument, length, operator, value)
             .and_then(|condition| SeccompRule::new(vec![condition]))
@@ -157,12 +186,11 @@ fn filters() -> Result<[BpfProgram; 2], seccompiler::BackendError> {
     let is = |argument, operator, value| compare(argument, SeccompCmpArgLen::Dword, operator, value);
     let mut rules: BTreeMap<i64, Vec<SeccompRule>> =
         ALLOWED.iter().chain(LEGACY).map(|&call| (call, Vec::new())).collect();
-    // Threads are allowed, processes are not. `clone3` hides its flags, so a second filter handles
-    // it.
+    // Threads are allowed, processes are not.
     let thread = libc::CLONE_THREAD as u64;
     rules.insert(libc::SYS_clone, vec![is(0, SeccompCmpOp::MaskedEq(thread), thread)?]);
-    rules.insert(libc::SYS_clone3, Vec::new());
-    let families = ADDRESS_FAMILIES.iter().map(|&family| is(0, SeccompCmpOp::Eq, family as u64));
+    let families = ADDRESS_FAMILIES.into_iter().chain(has_unix_sockets.then_some(libc::AF_UNIX));
+    let families = families.map(|family| is(0, SeccompCmpOp::Eq, family as u64));
     rules.insert(libc::SYS_socket, families.collect::<Result<_, _>>()?);
     // Sets the name of a thread.
     rules.insert(libc::SYS_prctl, vec![is(0, SeccompCmpOp::Eq, libc::PR_SET_NAME as u64)?]);
@@ -171,14 +199,6 @@ fn filters() -> Result<[BpfProgram; 2], seccompiler::BackendError> {
     rules.insert(libc::SYS_tgkill, vec![is(0, SeccompCmpOp::Eq, own)?]);
     rules.insert(libc::SYS_prlimit64, vec![compare(2, SeccompCmpArgLen::Qword, SeccompCmpOp::Eq, 0)?]);
     let here = std::env::consts::ARCH.try_into()?;
-    let allow =
-        SeccompFilter::new(rules, SeccompAction::Errno(libc::EPERM as u32), SeccompAction::Allow, here)?;
-    // The C library falls back to `clone` only where `clone3` is unknown.
-    let unknown = SeccompFilter::new(
-        [(libc::SYS_clone3, Vec::new())].into(),
-        SeccompAction::Allow,
-        SeccompAction::Errno(libc::ENOSYS as u32),
-        here,
-    )?;
-    Ok([unknown.try_into()?, allow.try_into()?])
+    SeccompFilter::new(rules, SeccompAction::Errno(libc::EPERM as u32), SeccompAction::Allow, here)?
+        .try_into()
 }

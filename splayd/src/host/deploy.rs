@@ -6,7 +6,6 @@
 //! returns `nil, "not permitted"`. The executable provides the functions of Lua 5.1.
 
 use std::io::{self, Cursor};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,7 +15,7 @@ use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::quantity::size_text;
 use splay_protocol::session::{
     DeployRefused, Deployed, Ending, Event, FilePart, InstanceEnded, InstanceStarted, JobOrder, JobReady,
-    LimitHit, LinkLoads, LogBatch, NeedFiles, Phase, Seat, SeatPorts, ToController, WorkerLost,
+    LimitHit, LinkLoads, LogBatch, MoveSeats, NeedFiles, Phase, Seat, SeatPorts, ToController, WorkerLost,
 };
 use splay_protocol::{job_reports, log_lines};
 
@@ -24,11 +23,13 @@ use super::job::LocalJob;
 use super::ledger::{Ledger, end_without_usage};
 use super::{JobHost, awaited_files, results};
 use crate::clock::local_us;
+use crate::confine;
 use crate::file_cache::{self, PartResult};
 use crate::gateway::EtcdGateway;
 use crate::jobd_process::{JobdExit, JobdProcess};
 use crate::pipe::{ClockCorrection, EndReport, FromJobd, JobSetup, LogBlock, ToJobd};
 use crate::ports::ephemeral_ports;
+use crate::private::create_folder;
 
 /// After this many damaged transfers, splayd refuses the job.
 const MAX_DAMAGED_TRANSFERS: u32 = 3;
@@ -73,6 +74,14 @@ impl JobHost {
         }
     }
 
+    /// Answers the order to give seats other ports.
+    pub(super) fn deploy_elsewhere(&mut self, job: &mut LocalJob, order: &MoveSeats) {
+        match self.move_seats(job, order) {
+            Ok(()) => self.report_deployed(job),
+            Err(reason) => self.refuse_job(&order.job, reason),
+        }
+    }
+
     fn refuse_job(&self, id: &str, reason: String) {
         tracing::info!(job = id, reason, "refused");
         let refused = DeployRefused { job: id.to_owned(), reason };
@@ -110,6 +119,9 @@ impl JobHost {
             if !self.config.native_libraries.contains(&file.sha256) {
                 return Err(format!("native library `{}` is not allowed here", file.path));
             }
+            if confine::refuses_native_code(&self.config) {
+                return Err(format!("native library `{}` needs Landlock and seccomp", file.path));
+            }
         }
         order.limits.check(&self.config.maxima).map_err(|error| error.to_string())?;
         order.limits = order.limits.within(&self.config.maxima);
@@ -146,11 +158,24 @@ impl JobHost {
             return;
         }
         let id = job.order.job.clone();
-        if let Err(error) = self.files.copy_to(&job.order.files, &job.folder.join("files")) {
+        if let Err(error) = self.place_files(job) {
             return self.refuse_job(&id, format!("the job's files cannot be placed: {error}"));
         }
         let seats = job.seats.iter().map(|(&seat, &port)| SeatPorts { seat, port }).collect();
         self.report(local_us(), Event::Deployed(Deployed { job: id, seats }));
+    }
+
+    /// Copies a job's files into its folder, once: afterwards they belong to jobd's user.
+    fn place_files(&self, job: &mut LocalJob) -> io::Result<()> {
+        if !job.has_files {
+            let folder = job.folder.join("files");
+            self.files.copy_to(&job.order.files, &folder)?;
+            if let Some(account) = self.config.worker {
+                account.give_read_only(&folder)?;
+            }
+            job.has_files = true;
+        }
+        Ok(())
     }
 
     /// Stores a part of a file, and reports the jobs that are complete with it.
@@ -221,8 +246,8 @@ impl JobHost {
         // An instance can move to a spare seat, or to one that the job takes later.
         let ports: Vec<u16> = job.seats.values().chain(&job.standby_ports).copied().collect();
         let confinement = self.plan_confinement(job, &ports);
-        if let Some((uid, gid)) = confinement.user {
-            std::os::unix::fs::chown(&instances_folder, Some(uid), Some(gid))?;
+        if let Some(account) = confinement.user {
+            account.give_folder(&instances_folder)?;
         }
         self.limit_group(job, jobd.pid);
         let order = &job.order;
@@ -247,6 +272,7 @@ impl JobHost {
             limits: order.limits.clone(),
             seed: order.seed.clone(),
             blacklist: self.blacklist(),
+            local_services: self.config.local_services.iter().map(ToString::to_string).collect(),
             threads: worker_count(),
             seats: job.seats.len() as u32,
             machine_seats: self.config.max_instances,
@@ -505,8 +531,4 @@ fn create_folders(folder: &Path) -> io::Result<()> {
     create_folder(folder)?;
     create_folder(&folder.join("files"))?;
     create_folder(&folder.join("instances"))
-}
-
-fn create_folder(folder: &Path) -> io::Result<()> {
-    std::fs::DirBuilder::new().recursive(true).mode(0o711).create(folder)
 }

@@ -63,6 +63,8 @@ pub struct LocalJob {
     pub nodes: Option<JobNodes>,
     /// Digests of files that are not cached yet.
     pub missing: BTreeSet<String>,
+    /// True if its files are in its folder.
+    pub has_files: bool,
     /// Number of damaged file transfers.
     pub damaged_transfers: u32,
     pub ledger: Ledger,
@@ -116,6 +118,7 @@ impl LocalJob {
             standby_ports: Vec::new(),
             nodes: None,
             missing: BTreeSet::new(),
+            has_files: false,
             damaged_transfers: 0,
             ledger,
             instances_folder: folder.join("instances"),
@@ -432,9 +435,9 @@ impl LocalJob {
         self.forgotten
     }
 
-    /// True if the job can be removed. Its folder has the results that wait, but a new deployment needs it at once.
+    /// True if the job can be removed. Until then, its folder has the results that wait for the spool.
     pub fn can_be_removed(&self) -> bool {
-        self.forgotten && self.jobd.is_none() && (self.collecting == 0 || self.redeploy.is_some())
+        self.forgotten && self.is_idle()
     }
 
     pub fn remove_folder(&mut self) {

@@ -93,6 +93,11 @@ pub fn lost_events(folder: &Path, job: &str, next: u64) -> io::Result<Vec<Event>
     Ok(events)
 }
 
+/// Empties the ledger of a job whose loss has been reported.
+pub fn clear(folder: &Path) -> io::Result<()> {
+    File::create(folder.join("ledger")).map(drop)
+}
+
 /// End of an instance whose usage is unknown, and which no step has stopped.
 pub fn end_without_usage(job: &str, position: u32, ending: Ending, detail: &str) -> Event {
     Event::Ended(InstanceEnded {

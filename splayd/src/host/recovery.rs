@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::results::{EndedInstance, collect_results, instance_folders};
 use super::{JobHost, ledger};
 use crate::clock::local_us;
+use crate::private;
 
 /// Folder in the data directory for files that wait for the spool. A job may return meanwhile, and needs its own folder.
 const SURVIVORS: &str = "survivors";
@@ -32,21 +33,28 @@ impl JobHost {
     pub async fn recover(&self) -> io::Result<()> {
         let (jobs, survivors) = (entries(&self.folder), self.config.data_directory.join(SURVIVORS));
         let reported = self.shared.spool().first_own_number();
+        // It stays, so that moving results there takes no space on a full disk.
+        private::create_folder(&survivors)?;
+        let mut stranded = Vec::new();
         for job in &jobs {
             let kept = survivors.join(format!("{} {}", local_us(), name_of(job)));
-            if let Err(error) =
-                fs::create_dir_all(&survivors).and_then(|()| fs::rename(job.join("instances"), kept))
+            if let Err(error) = fs::rename(job.join("instances"), kept)
                 && error.kind() != io::ErrorKind::NotFound
             {
-                tracing::warn!(%error, job = name_of(job), "the results of a lost job are not sent");
+                tracing::warn!(%error, job = name_of(job), "the results of a lost job wait for the next start");
+                stranded.push(job);
             }
         }
         let _ = tokio::time::timeout(HEAD_START, tokio::spawn(self.send_survivors(survivors))).await;
-        for job in jobs {
-            for event in ledger::lost_events(&job, &name_of(&job), reported)? {
+        for job in &jobs {
+            for event in ledger::lost_events(job, &name_of(job), reported)? {
                 self.report(local_us(), event);
             }
-            fs::remove_dir_all(job)?;
+            if stranded.contains(&job) {
+                ledger::clear(job)?;
+            } else {
+                fs::remove_dir_all(job)?;
+            }
         }
         Ok(())
     }
@@ -66,9 +74,9 @@ impl JobHost {
                         EndedInstance { job, position, folder, max_bytes, seat_fraction, survived: true };
                     collect_results(&instance, &shared).await;
                 }
+                // The next start finds what remains.
+                let _ = fs::remove_dir_all(&kept);
             }
-            // The next start finds what remains.
-            let _ = fs::remove_dir_all(survivors);
         }
     }
 }

@@ -13,7 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_bytes::ByteBuf;
-use splay_protocol::session::{Event, ResultPart, ResultRef};
+use splay_model::quantity::size_text;
+use splay_protocol::session::{Event, ResultDropped, ResultPart, ResultRef};
 
 use crate::session::SharedState;
 use crate::unstored::Offer;
@@ -36,12 +37,18 @@ pub struct EndedInstance {
     pub position: u32,
     /// Folder of the instance, deleted at the end.
     pub folder: PathBuf,
-    /// Limit for the files together; larger files are skipped.
+    /// Limit for the files together; further files are reported as missing.
     pub max_bytes: u64,
     /// The job's fraction of the machine's seats.
     pub seat_fraction: f64,
     /// A crash of jobd or splayd has left the folder behind.
     pub survived: bool,
+}
+
+impl EndedInstance {
+    fn result(&self, path: &str) -> ResultRef {
+        ResultRef { job: self.job.clone(), position: self.position, path: path.to_owned() }
+    }
 }
 
 /// Returns the folders of instances that one jobd has left, each after its position, in the order of their starts.
@@ -59,14 +66,29 @@ pub fn instance_folders(of_jobd: &Path) -> Vec<(u32, PathBuf)> {
 
 /// Puts an instance's results into the spool, and deletes its folder.
 pub async fn collect_results(instance: &EndedInstance, shared: &SharedState) {
-    if let Err(error) = spool_results(instance, shared).await {
-        tracing::warn!(job = instance.job, position = instance.position, %error, "results are not sent");
+    if instance.max_bytes > 0
+        && let Err(error) = spool_results(instance, shared).await
+    {
+        report_dropped(
+            shared,
+            instance.result("*"),
+            0,
+            format!("its splayd can't list the results: {error}"),
+        );
     }
     if let Err(error) = std::fs::remove_dir_all(&instance.folder)
         && error.kind() != io::ErrorKind::NotFound
     {
         tracing::warn!(%error, "an instance's folder is not removed");
     }
+}
+
+/// Makes the job's outcome list a file as missing.
+fn report_dropped(shared: &SharedState, name: ResultRef, bytes: u64, why: String) {
+    let ResultRef { job, position, path } = name;
+    let at_us = shared.clock().controller_now_us();
+    shared.spool().add(at_us, Event::ResultDropped(ResultDropped { job, position, path, bytes, why }));
+    shared.spooled.notify_waiters();
 }
 
 async fn spool_results(instance: &EndedInstance, shared: &SharedState) -> io::Result<()> {
@@ -76,32 +98,34 @@ async fn spool_results(instance: &EndedInstance, shared: &SharedState) -> io::Re
         if kept.symlink_metadata().is_ok_and(|found| found.is_dir()) { &kept } else { &instance.folder };
     for (name, hash) in result_names(&instance.folder)? {
         let path = folder.join(format!("pfs_{hash}"));
-        let file = match open_regular_file(&path) {
-            Ok(file) => file,
+        let name = instance.result(&name);
+        let unreadable = |error| format!("its splayd can't read it: {error}");
+        let (bytes, file) = match open_regular_file(&path).and_then(|file| Ok((file.metadata()?.len(), file)))
+        {
+            Ok(opened) => opened,
             // The program has deleted it.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            Err(error) => return Err(error),
+            Err(error) => {
+                report_dropped(shared, name, 0, unreadable(error));
+                continue;
+            }
         };
-        let size = file.metadata()?.len();
-        if size > budget {
-            tracing::warn!(
-                job = instance.job,
-                position = instance.position,
-                name,
-                size,
-                "a result is too large"
-            );
+        if bytes > budget {
+            let why =
+                format!("the instance's results exceed `max_disk_bytes`, {}", size_text(instance.max_bytes));
+            report_dropped(shared, name, bytes, why);
             continue;
         }
-        budget -= size;
-        let name = ResultRef { job: instance.job.clone(), position: instance.position, path: name };
+        budget -= bytes;
         let offer = Offer {
-            bytes: size,
+            bytes,
             seat_fraction: instance.seat_fraction,
             survived: instance.survived,
             earlier_offers: 0,
         };
-        spool_file(shared, &name, (&file, &path), offer).await?;
+        if let Err(error) = spool_file(shared, &name, (&file, &path), offer).await {
+            report_dropped(shared, name, bytes, unreadable(error));
+        }
     }
     Ok(())
 }
@@ -114,11 +138,13 @@ pub fn offer_again(shared: &Arc<SharedState>) {
         for (name, kept) in due {
             let send = async {
                 let file = open_regular_file(&kept.link)?;
-                let offer = Offer { earlier_offers: kept.offer.earlier_offers + 1, ..kept.offer };
+                let offer =
+                    Offer { earlier_offers: kept.offer.earlier_offers.saturating_add(1), ..kept.offer };
                 spool_file(&shared, &name, (&file, &kept.link), offer).await
             };
-            if let Err(error) = send.await {
-                tracing::warn!(job = name.job, %error, "a result is not sent again");
+            match send.await {
+                Ok(()) => kept.remove(),
+                Err(error) => tracing::warn!(job = name.job, %error, "a result waits for the next start"),
             }
         }
     });

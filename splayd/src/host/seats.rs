@@ -6,12 +6,13 @@
 //! They go to any job that finds no other ports. From then on, only the sandbox keeps their former holder from binding them. Native
 //! libraries bypass the sandbox, so a job that has any gets no standby ports.
 
-use splay_protocol::session::{Phase, Seat};
+use splay_protocol::session::{MoveSeats, Phase, Seat};
 
 use super::JobHost;
 use super::deploy::worker_count;
 use super::job::LocalJob;
-use crate::confine::{self, Confinement};
+use crate::confine::{self, Confinement, NativeRules};
+use crate::ports::is_outside;
 
 impl JobHost {
     /// Gives more seats to a job that is already here.
@@ -32,6 +33,27 @@ impl JobHost {
         }
         if let Some(jobd) = &job.jobd {
             self.limit_group(job, jobd.pid);
+        }
+        Ok(())
+    }
+
+    /// Gives seats other ports, because another machine with this address uses theirs.
+    pub(super) fn move_seats(&mut self, job: &mut LocalJob, order: &MoveSeats) -> Result<(), String> {
+        let count = job.order.limits.ports;
+        self.ports.jump();
+        for old in &order.seats {
+            if job.seats.get(&old.seat) != Some(&old.port) {
+                continue;
+            }
+            let new = if job.phase < Phase::Running {
+                self.ports.reserve_outside(count, &order.taken)
+            } else {
+                let usable = job.standby_ports.iter().position(|port| is_outside(*port, count, &order.taken));
+                usable.map(|index| job.standby_ports.remove(index))
+            };
+            let new = new.ok_or("its free ports are in use by another splayd with the same address")?;
+            job.seats.insert(old.seat, new);
+            self.ports.release(old.port);
         }
         Ok(())
     }
@@ -133,6 +155,9 @@ impl JobHost {
         let mut confinement =
             confine::plan_limits(&self.config, &files, instances_folder, &order.limits, ports, workers);
         let libraries = order.files.iter().filter(|file| file.native.is_some());
+        let rules =
+            NativeRules { machine_ports: self.config.ports, required: (!self.config.is_temporary).into() };
+        confinement.native = libraries.clone().next().map(|_| rules);
         // Each instance copies a native library into a file in memory, to which the limit on file sizes applies too.
         confinement.file_bytes = libraries.map(|file| file.bytes).fold(confinement.file_bytes, u64::max);
         if order.private == 1 {

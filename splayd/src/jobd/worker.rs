@@ -178,8 +178,7 @@ impl JobWorker {
             cpu_permille: limits.cpu_permille,
             sent: self.context.sent.clone(),
             native: self.context.native.clone(),
-            // The URL has credentials before the address.
-            etcd: setup.etcd.rsplit('@').next().and_then(|address| address.parse().ok()),
+            etcd: setup.store_address(),
             controller: setup.controller.parse().ok(),
             perimeter: Some(self.context.perimeter.clone()),
             ..SandboxConfig::new(if may_restart { self.kept_folder(position) } else { of_start })

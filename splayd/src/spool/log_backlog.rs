@@ -119,11 +119,6 @@ impl LogBacklog {
         }
         Ok(changed)
     }
-
-    pub(super) fn clear(&mut self) -> io::Result<()> {
-        let mut files = std::mem::take(&mut self.jobs).into_values().flatten();
-        files.try_for_each(|file| std::fs::remove_file(file.path))
-    }
 }
 
 impl BacklogFile {

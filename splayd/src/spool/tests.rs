@@ -297,19 +297,6 @@ fn the_first_number_is_that_of_a_report_on_the_disk() {
     assert_eq!(spool.numbers(), (21, 20));
 }
 
-#[test]
-fn reports_for_another_controller_are_deleted() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut spool = Spool::open(folder.path(), 1 << 20).unwrap();
-    spool.discard().unwrap();
-    (0..3).for_each(|n| spool.add(n, ready("secret")));
-    spool.discard().unwrap();
-    assert_eq!((spool.numbers(), numbers(&spool, 1)), ((4, 3), vec![]));
-    spool.add(4, ready("new"));
-    drop(spool);
-    assert_eq!(numbers(&Spool::open(folder.path(), 1 << 20).unwrap(), 1), [4]);
-}
-
 /// A disk of 1 MB, unmounted when dropped.
 struct SmallDisk(tempfile::TempDir);
 

@@ -25,6 +25,19 @@ impl Simulation {
 }
 
 #[test]
+fn native_code_is_not_placed_on_a_machine_that_cannot_confine_it() {
+    let mut sim = Simulation::new(1, 1);
+    let info = &mut sim.state.splayds.get_mut("s1").unwrap().record.info;
+    (info.native, info.unconfined) = (vec!["digest".into()], 1);
+    let (os, architecture) = (info.os.clone(), info.architecture.clone());
+    let native = vec![NativeBuild { name: "m".into(), os, architecture, sha256: "digest".into(), bytes: 1 }];
+    sim.apply(Input::Submit(Box::new(JobSpec { native, ..spec("j", ask(1)) }), None));
+    let (state, why) = sim.job("j");
+    assert_eq!(state, JobState::Refused);
+    assert!(why.ends_with("1 lacks Landlock or seccomp, and so can't confine native libraries"), "{why}");
+}
+
+#[test]
 fn a_user_holds_no_more_seats_than_allowed() {
     let mut sim = Simulation::new(2, 10);
     let limit = UserLimit { seats: Some(8), seat_hours: None };

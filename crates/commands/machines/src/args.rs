@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use clap::Args;
 use ipnet::Ipv4Net;
+use splay_drivers::real::machine::LocalService;
 
 use crate::credentials::without_credentials;
 use crate::detached_plan::{self, Plan};
@@ -30,6 +31,10 @@ pub struct NetworkArgs {
     #[arg(long, value_name = "SUBNET", requires = "on", value_parser = subnet)]
     #[arg(help_heading = "Machines", hide_short_help = true)]
     pub network: Option<Ipv4Net>,
+    /// On the testbed that this command starts, let jobs reach this service of their own machine: PORT, ADDRESS or
+    /// ADDRESS:PORT.
+    #[arg(long = "local-service", value_name = "SERVICE", help_heading = "Machines", hide_short_help = true)]
+    pub local_services: Vec<LocalService>,
 }
 
 fn subnet(text: &str) -> Result<Ipv4Net, &'static str> {

@@ -25,14 +25,14 @@ mod wire;
 
 pub use orders::{
     Ack, Action, Agenda, AgendaStep, Challenge, EtcdAccess, FilePart, JobKey, JobNodes, JobOrder, JobRef,
-    LiveNodes, Notice, ProbeReply, Refused, RefusedCode, ResultRef, Seat, Settings, ShippedFile, StartOrder,
-    StopOrder, ToSplayd, TopologyOrder, Welcome,
+    LiveNodes, MoveSeats, Notice, ProbeReply, Refused, RefusedCode, ResultRef, Seat, Settings, ShippedFile,
+    StartOrder, StopOrder, ToSplayd, TopologyOrder, Welcome,
 };
 pub use reports::{
     Clock, CounterRow, Counters, DeployRefused, Deployed, Ending, Enrol, Event, Hello, HostedJob,
     InstanceEnded, InstanceStarted, InstanceView, JobReady, JobUsage, Leave, LimitHit, LinkLoads, LogBatch,
-    LogsDropped, NeedFiles, OwnEnd, Phase, Probe, Report, ResultPart, SeatPorts, SplaydInfo, Status,
-    ToController, UsageTotals, Views, WorkerLost,
+    LogsDropped, NeedFiles, OwnEnd, Phase, Probe, Report, ResultDropped, ResultPart, SeatPorts, SplaydInfo,
+    Status, ToController, UsageTotals, Views, WorkerLost,
 };
 pub use wire::{DecodeError, MAX_DEPTH, MAX_MESSAGE_BYTES, decode, encode, signed_text};
 

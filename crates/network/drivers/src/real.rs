@@ -8,6 +8,7 @@ mod datagrams;
 mod gate;
 mod guard;
 mod local_run;
+pub mod machine;
 mod membership;
 mod options;
 mod overflows;
@@ -272,7 +273,7 @@ impl Driver for RealDriver {
         }
         let Parts { fd, guard, member } = self.parts(socket)?;
         if let Some(guard) = guard {
-            guard.bind_before_use(fd)?;
+            guard.prepare_to_reach(fd, address)?;
         }
         let result = match net::connect(fd, &address) {
             // Linux reports the failure of the previous attempt once more.
@@ -388,7 +389,7 @@ impl Driver for RealDriver {
     fn send_to(&mut self, socket: SocketId, data: &[u8], address: SocketAddr) -> io::Result<usize> {
         let Parts { fd, guard, member } = self.parts(socket)?;
         if let Some(guard) = guard {
-            guard.bind_before_use(fd)?;
+            guard.prepare_to_reach(fd, address)?;
         }
         match member {
             Some((membership, admission)) => membership.send_to(admission, fd, data, address),

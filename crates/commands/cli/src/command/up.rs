@@ -171,6 +171,7 @@ pub fn execute(args: UpArgs) -> Result<ExitCode, Failure> {
             .unwrap_or((Ipv4Addr::LOCALHOST, 0).into()),
         folder,
         native_libraries,
+        local_services: args.network.local_services.clone(),
     };
     let bar = if io::stderr().is_terminal() && args.machines.on.is_none() {
         ProgressBar::new(args.splayds.into())
@@ -238,10 +239,13 @@ fn ports(args: &UpArgs) -> Result<(u16, Reservation), Failure> {
         let mut first = FIRST_PORT;
         loop {
             let ports = span(first)?;
-            match reservations.holder(&ports) {
-                None => return Ok((first, reservations.take(&ports, command)?)),
+            match preflight::refuse_reserved(&reservations, &ports) {
+                Ok(()) => return Ok((first, reservations.take(&ports, command)?)),
                 // After the greatest port, the next check reports that there is no room.
-                Some(taken) => first = taken.ports.end().saturating_add(1),
+                Err(Failure::PortsReserved { reserved, .. }) => {
+                    first = reserved.ports.end().saturating_add(1)
+                }
+                Err(failure) => return Err(failure),
             }
         }
     };

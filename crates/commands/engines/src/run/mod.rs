@@ -58,6 +58,10 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
     preflight::raise_descriptor_limit(spec.instances)?;
     // The ports are reserved until the end of the run.
     let (nodes, _ports) = reserve_ports(&mut spec)?;
+    let _claim = preflight::claim(
+        spec.engine.first_port(),
+        spec.instances * u32::from(spec.common.ports_per_instance()),
+    )?;
     spec.engine.fill_defaults(spec.instances, spec.common.sandbox);
     if task.output.profile {
         start_profiler().map_err(Failure::system("start the profiler"))?;

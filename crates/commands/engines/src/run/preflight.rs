@@ -6,7 +6,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, ipproto, socket_with, sockopt};
-use splay_common::failure::Failure;
+use splay_common::failure::{Failure, ReservedPorts};
+use splay_drivers::system::port_claims::{PortClaims, Purpose};
 
 use crate::run::reservation::{Reservation, Reservations};
 
@@ -39,13 +40,35 @@ pub fn reserve(first_port: u16, instances: u32, command: &str) -> Result<Reserva
 
 /// Fails if another command has reserved one of these ports.
 pub fn refuse_reserved(reservations: &Reservations, ports: &RangeInclusive<u16>) -> Result<(), Failure> {
-    match reservations.holder(ports) {
-        None => Ok(()),
-        Some(reserved) => {
-            let wanted = format!("{} to {}", ports.start(), ports.end());
-            Err(Failure::PortsReserved { wanted, reserved: reserved.clone() })
-        }
+    if let Some(reserved) = reservations.holder(ports) {
+        return Err(reserved_by(ports, reserved.clone()));
     }
+    // Without `/proc`, there are no claims.
+    let Ok(claims) = PortClaims::open() else { return Ok(()) };
+    refuse_claimed(ports, claims.of_other_instances(ports))
+}
+
+/// Keeps splayds and the runs of other users off the instances' ports, as long as the result lives.
+pub fn claim(first_port: u16, count: u32) -> Result<Option<PortClaims>, Failure> {
+    let Ok(claims) = PortClaims::open() else { return Ok(None) };
+    let ports = block(first_port, count);
+    refuse_claimed(&ports, claims.take(Purpose::LocalRun, &ports)).map(|()| Some(claims))
+}
+
+fn refuse_claimed(
+    wanted: &RangeInclusive<u16>,
+    claimed: io::Result<Option<RangeInclusive<u16>>>,
+) -> Result<(), Failure> {
+    match claimed.map_err(Failure::system("look for the ports of other instances"))? {
+        Some(ports) => {
+            Err(reserved_by(wanted, ReservedPorts { ports, holder: "a splayd or another run".into() }))
+        }
+        None => Ok(()),
+    }
+}
+
+fn reserved_by(wanted: &RangeInclusive<u16>, reserved: ReservedPorts) -> Failure {
+    Failure::PortsReserved { wanted: format!("{} to {}", wanted.start(), wanted.end()), reserved }
 }
 
 /// The ports of this many instances.
@@ -129,6 +152,17 @@ fn try_bind(port: u16, kind: SocketType) -> rustix::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_run_and_a_splayd_avoid_each_others_ports() {
+        let splayd = PortClaims::open().unwrap();
+        splayd.share(Purpose::Seat, &(18_302..=18_302)).unwrap();
+        assert!(matches!(claim(18_300, 5), Err(Failure::PortsReserved { .. })));
+        let (first, _reservation) = reserve_free(18_300, 5, "test").unwrap();
+        assert!(first >= 18_400, "{first}");
+        let _run = claim(first, 5).unwrap();
+        assert!(splayd.take(Purpose::Seat, &(first + 4..=first + 4)).unwrap().is_some());
+    }
 
     #[test]
     fn a_taken_port_is_named() {

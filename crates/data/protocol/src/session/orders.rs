@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use super::LinkLoads;
+use super::{LinkLoads, SeatPorts};
 use splay_model::{Limits, ListType, Node};
 
 use crate::submission::Emulation;
@@ -26,6 +26,8 @@ pub enum ToSplayd {
     /// Reserve seats and ports for a job, and fetch its files. The answer is [`super::Event::Deployed`] or
     /// [`super::Event::DeployRefused`]. A later order with more seats adds them.
     Deploy(JobOrder),
+    /// Give seats other ports, because another machine with the same address uses theirs. The answers are those of `Deploy`.
+    MoveSeats(MoveSeats),
     /// A part of a file that [`super::ToController::NeedFiles`] requested.
     File(FilePart),
     /// The nodes of a job. The controller sends it before `Load`, and again when an instance gets another
@@ -59,6 +61,16 @@ pub enum ToSplayd {
     /// The controller has no room for a result file at present, so the splayd should offer it again later. It comes before the
     /// acknowledgement of the file's first part.
     NoRoom(ResultRef),
+}
+
+/// See [`ToSplayd::MoveSeats`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MoveSeats {
+    pub job: String,
+    /// The seats with their present ports. One that has moved since stays where it is.
+    pub seats: Vec<SeatPorts>,
+    /// The first and last port of each range that other splayds use at this address.
+    pub taken: Vec<(u16, u16)>,
 }
 
 /// The file of a [`super::ResultPart`].

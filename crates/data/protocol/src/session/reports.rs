@@ -125,6 +125,9 @@ pub struct SplaydInfo {
     /// Confinement that the machine does not support, one text each.
     #[serde(default)]
     pub degraded: Vec<String>,
+    /// 1: it takes no job with native libraries, because its kernel can't confine them.
+    #[serde(default, skip_serializing_if = "super::orders::is_zero")]
+    pub unconfined: u8,
     /// 1: it never returns after its end. The controller then forgets it, and gives its join token the use back.
     #[serde(default, skip_serializing_if = "super::orders::is_zero")]
     pub ephemeral: u8,
@@ -193,6 +196,8 @@ pub enum Event {
     LogsDropped(LogsDropped),
     /// A part of a file below an instance's `results/`.
     Result(ResultPart),
+    /// A file below an instance's `results/` that the splayd can't send.
+    ResultDropped(ResultDropped),
     /// The work of the job's instances in the last seconds.
     Counters(Counters),
     /// Views of instances, when they end and after [`super::ToSplayd::Look`].
@@ -215,6 +220,7 @@ impl Event {
             Event::Logs(event) => &event.job,
             Event::LogsDropped(event) => &event.job,
             Event::Result(event) => &event.job,
+            Event::ResultDropped(event) => &event.job,
             Event::Counters(event) => &event.job,
             Event::Views(event) => &event.job,
         }
@@ -418,6 +424,19 @@ pub struct LogsDropped {
     /// 1: the disk of the splayd was full; 0: the spool was, while the controller was away.
     #[serde(default)]
     pub disk_full: u8,
+}
+
+/// See [`Event::ResultDropped`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ResultDropped {
+    pub job: String,
+    pub position: u32,
+    /// Path below `results/`.
+    pub path: String,
+    /// Size of the file; 0 if that's unknown.
+    pub bytes: u64,
+    /// Text for users.
+    pub why: String,
 }
 
 /// A part of a result file.

@@ -8,6 +8,8 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use splay_drivers::driver::Transport;
+use splay_drivers::real::machine::check_destination;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::native;
 use splay_runtime::natives::function_table;
@@ -274,7 +276,10 @@ fn permitted(cx: &Ctx, account: &TrafficAccount, options: &Options) -> Result<()
             .and_then(|()| guard::may_dial(cx, (address, options.control_port).into()))
             .and_then(|()| guard::may_dial(cx, (address, options.port).into()))
             .map_err(|_| restricted())?;
-        return Ok(());
+        let transport = if options.workload.is_udp() { Transport::Udp } else { Transport::Tcp };
+        return check_destination(Transport::Tcp, (address, options.control_port).into())
+            .and_then(|()| check_destination(transport, (address, options.port).into()))
+            .map_err(|refused| refused.to_string());
     }
     let last = if options.workload.is_udp() && !options.reuseport {
         options.port.saturating_add(options.num_threads as u16 - 1)

@@ -18,7 +18,7 @@ use rustix::net::{self, RecvFlags, SendFlags};
 use super::boundary::{Admission, Boundary, is_same, needs_public};
 use super::local_run::Registration;
 use super::perimeter::{Proof, SHORT_PROOF_BYTES, ShortProof, canonical};
-use super::{inet, retry};
+use super::{inet, machine, retry};
 use crate::driver::{MAX_PRIVATE_DATAGRAM_BYTES, Transport};
 
 const HEADER_BYTES: usize = SHORT_PROOF_BYTES + size_of::<u16>() + size_of::<u32>();
@@ -289,6 +289,8 @@ impl Datagrams {
                     continue;
                 }
             };
+            // Unlike the sender that a header names, the source is never the job's own choice.
+            machine::note_sender(source);
             buffer[..payload.len()].copy_from_slice(payload);
             return Ok((payload.len(), from));
         }

@@ -1,4 +1,4 @@
-//! Applies the [`Perimeter`] of a job to the addresses that one socket binds.
+//! Applies the [`Perimeter`] of a job, and the rules of its [machine](super::machine), to the addresses that one socket uses.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -9,7 +9,8 @@ use std::sync::Arc;
 use rustix::io::Errno;
 use rustix::net;
 
-use super::retry;
+use super::machine::{JobPort, check_destination, job_machine};
+use super::{inet, retry};
 use crate::driver::Restricted;
 use crate::driver::{Family, Transport};
 use crate::real::perimeter::Perimeter;
@@ -23,6 +24,8 @@ pub(super) struct Guard {
     transport: Transport,
     family: Family,
     is_bound: bool,
+    /// The port of a UDP socket outside the job's seats.
+    claim: Option<JobPort>,
 }
 
 /// Keeps the ports of outgoing connections within `ports`. Older kernels ignore that.
@@ -53,7 +56,7 @@ impl Guard {
         if let Some(ports) = perimeter.ephemeral_ports() {
             narrow_ephemeral_ports(fd, &ports);
         }
-        Guard { perimeter, transport, family, is_bound: false }
+        Guard { perimeter, transport, family, is_bound: false, claim: None }
     }
 
     pub fn bind(&mut self, fd: BorrowedFd<'_>, address: SocketAddr) -> io::Result<()> {
@@ -61,17 +64,27 @@ impl Guard {
         if self.perimeter.is_foreign_port(port) {
             return Err(io::Error::other(Restricted));
         }
+        let machine = job_machine().filter(|_| self.transport == Transport::Udp);
+        let chosen =
+            machine.filter(|_| port != 0).map_or(Ok(None), |machine| machine.claim_chosen_port(port))?;
         match self.perimeter.ephemeral_ports().filter(|_| port == 0) {
             Some(ports) => bind_any(fd, address, ports)?,
             None => retry(|| net::bind(fd, &address))?,
         }
         self.is_bound = true;
+        self.claim = match machine {
+            Some(machine) if port == 0 => {
+                Some(machine.claim_port(inet(Some(net::getsockname(fd)?))?.port())?)
+            }
+            _ => chosen,
+        };
         Ok(())
     }
 
-    /// Binds a UDP socket before the kernel would choose a port of the machine's range.
-    pub fn bind_before_use(&mut self, fd: BorrowedFd<'_>) -> io::Result<()> {
-        if self.is_bound || self.transport == Transport::Tcp || self.perimeter.ephemeral_ports().is_none() {
+    /// Checks a destination. Binds a UDP socket before the kernel would, so that its port is claimed and outside the machine's range.
+    pub fn prepare_to_reach(&mut self, fd: BorrowedFd<'_>, to: SocketAddr) -> io::Result<()> {
+        check_destination(self.transport, to)?;
+        if self.is_bound || self.transport == Transport::Tcp {
             return Ok(());
         }
         match self.family {

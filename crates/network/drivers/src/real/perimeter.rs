@@ -192,6 +192,16 @@ impl Perimeter {
             .is_some_and(|first| port - first < self.ports_per_node)
     }
 
+    /// Whether the address is one of a node's ports.
+    pub(crate) fn has_node_at(&self, address: SocketAddr) -> bool {
+        self.host_of_node(&self.members(), address).is_some()
+    }
+
+    /// Whether a node has this address.
+    pub(crate) fn has_host_at(&self, ip: IpAddr) -> bool {
+        self.members().host_at(ip).is_some()
+    }
+
     /// Whether the machine keeps the port for other jobs.
     pub(crate) fn is_foreign_port(&self, port: u16) -> bool {
         self.machine_ports.contains(&port) && !self.is_own_port(port)

@@ -6,6 +6,7 @@ pub mod descriptors;
 pub mod file_system;
 pub mod host;
 pub mod memory;
+pub mod port_claims;
 pub mod refused_writes;
 pub mod signals;
 pub mod stalls;

@@ -66,7 +66,11 @@ impl Testbed {
         let controller = Controller::start(&plan, &stop)?;
         let mut testbed =
             Testbed { remote: None, splayds: Vec::new(), join_token: None, controller, folder: plan.folder };
-        let common_config = format!("native_libraries = {:?}\n", plan.native_libraries);
+        let services = toml::Value::from(Vec::from_iter(plan.local_services.iter().map(ToString::to_string)));
+        let common_config = format!(
+            "temporary = true\nnative_libraries = {:?}\nlocal_services = {services}\n",
+            plan.native_libraries
+        );
         let started = testbed.start_splayds(&plan.splayds, &common_config, &interrupted);
         let online = started.and_then(|()| testbed.await_splayds(&stop, progress));
         online.and(testbed.revoke_join_token())?;

@@ -3,6 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use splay_common::failure::Failure;
+use splay_drivers::real::machine::LocalService;
 use splay_machines::{NetworkArgs, Target};
 
 use super::folder::Folder;
@@ -22,6 +23,7 @@ pub struct TestbedPlan {
     pub folder: Folder,
     /// SHA-256 digests of the C modules that the splayds allow.
     pub native_libraries: Vec<String>,
+    pub local_services: Vec<LocalService>,
 }
 
 #[derive(Debug)]
@@ -76,6 +78,7 @@ impl TestbedPlan {
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
             folder: Folder::scratch()?,
             native_libraries: Vec::new(),
+            local_services: network.local_services.clone(),
         })
     }
 }

@@ -97,7 +97,11 @@ struct Lock {
 
 impl Lock {
     fn take(folder: &Path) -> Outcome<Lock> {
-        let path = folder.canonicalize().map_err(|source| failed("open", folder, source))?;
+        // A job may reach its folder through a descriptor, without the right to enter the parents.
+        let path = folder
+            .canonicalize()
+            .or_else(|_| std::path::absolute(folder))
+            .map_err(|source| failed("open", folder, source))?;
         if !OPEN.lock().unwrap_or_else(PoisonError::into_inner).insert(path.clone()) {
             return Err(DirectoryError::InUse(folder.to_owned()));
         }

@@ -459,6 +459,9 @@ impl Carrier for Urpc {
         let waiting = Waiting { thread, to, style, reply, started, sent: cx.pass_start() };
         self.waiting.borrow_mut().add(outgoing.number, waiting);
         link::check_peer(cx, &to)?;
+        // A request that can't be sent counts as lost, which would hide this reason.
+        splay_drivers::real::machine::check_destination(Transport::Udp, to)
+            .map_err(|error| error.to_string())?;
         self.send_request(cx, (socket, call), to, outgoing);
         self.plan_retransmission(cx, outgoing);
         Ok(())

@@ -8,6 +8,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::RawFd;
 use std::ptr;
 
+use splay_drivers::driver::Transport;
+use splay_drivers::real::machine::check_destination;
 use splay_runtime::vm::{LuaType, NativeError, NativeFunction, NativeResult, Return, Stack, upvalue};
 
 use crate::traffic::engine::hooks::{CONTROL_BYTES, Message};
@@ -171,6 +173,15 @@ fn show_message(stack: Stack) -> NativeResult {
     Ok(Return::Values(5))
 }
 
+/// Changes the destination of a message. A job may always answer the sender.
+fn redirect(message: &mut Message, to: SocketAddr) -> io::Result<()> {
+    if message.name != Some(to) {
+        check_destination(Transport::Udp, to)?;
+    }
+    message.name = Some(to);
+    Ok(())
+}
+
 /// `native.set_field(name, value) -> reason`: assigns a field of the message, or returns why it can't.
 fn set_field(stack: Stack) -> NativeResult {
     let length = |most: usize| match stack.number(2) {
@@ -267,7 +278,9 @@ fn send(stack: Stack) -> NativeResult {
             let Some(address) = from_octets(&stack.check_bytes(4)?) else {
                 return fail(stack, libc::EAFNOSUPPORT);
             };
-            message.name = Some(SocketAddr::new(address, whole(stack, 5)? as u16));
+            if redirect(message, SocketAddr::new(address, whole(stack, 5)? as u16)).is_err() {
+                return fail(stack, libc::EPERM);
+            }
         }
         if stack.kind(2) == LuaType::Number {
             let length = message.length;
