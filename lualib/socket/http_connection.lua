@@ -215,7 +215,7 @@ socket.sourcet["http-chunked"] = function(sock, fields)
     if left == 0 then
       local line, reason = sock:receive("*l")
       if not line then return nil, reason end
-      left = tonumber(line:match("^%s*(%x+)%s*$") or line:match("^%s*(%x+)%s*;") or "", 16)
+      left = tonumber("0x" .. (line:match("^%s*(%x+)%s*$") or line:match("^%s*(%x+)%s*;") or ""))
       if not left then return nil, "invalid chunk size" end
       if left == 0 then
         ended = true

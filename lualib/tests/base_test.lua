@@ -119,4 +119,16 @@ describe("Lua 5.1", function()
   end)
 end)
 
+describe("numbers", function()
+  it("never lose their high bits silently", function()
+    for _, code in ipairs { "return 1 << 40", "return ... ~ 1", "return ~...", "x &= 1" } do
+      expect(select(2, loadstring(code))).matches("no bit operators")
+    end
+    expect(function() return tonumber(("a9"):rep(20), 16) end).errors("more than 64 bits")
+    expect(tonumber(("f"):rep(16), 16)).equal(2 ^ 64)
+    expect(tonumber(("0"):rep(38) .. "ff", 16)).equal(255)
+    expect(tonumber(("f"):rep(40) .. "g", 16)).equal(nil)
+  end)
+end)
+
 test.run()

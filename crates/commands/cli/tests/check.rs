@@ -46,7 +46,7 @@ fn every_kind_of_finding_has_a_file() {
         .filter(|path| path.extension().is_some_and(|extension| extension == "txt"))
         .map(|path| std::fs::read_to_string(path).unwrap())
         .collect();
-    assert_eq!(listed.lines().count(), 29, "{listed}");
+    assert_eq!(listed.lines().count(), 28, "{listed}");
     for line in listed.lines() {
         let code = line.split_whitespace().next().unwrap();
         assert!(all.contains(&format!("[{code}]")), "{code}");

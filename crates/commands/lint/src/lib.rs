@@ -130,7 +130,6 @@ codes! {
     CallResult "call-result" Warning "a result that doesn't exist, or one that is thrown away";
     Shadowed "shadowed" Suspicious "an unused `local` that hides another variable";
     Precedence "precedence" Warning "missing parentheses, as in `count or 0 + 1`";
-    BitOperator "bit-operator" Warning "`<<`, `&` and the like, which compute with 32 bits";
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -182,7 +181,6 @@ struct Parsed {
     /// `None`: the runtime accepts the source, but the parser does not.
     tree: Option<(Chunk, Names)>,
     facts: Facts,
-    bit_operators: Vec<Finding>,
 }
 
 impl Source {
@@ -200,7 +198,7 @@ impl Source {
             Err(ProgramError::Syntax { message }) => Err(syntax(&message, &text)),
             Err(other) => Err(syntax(&other.to_string(), &text)),
             Ok(_) => {
-                let (plain, bit_operators) = operators::replace(&plain);
+                let plain = operators::replace(&plain);
                 let tree = lower::read(&plain, name.as_ref()).map(|chunk| {
                     let names = Names::of(&chunk);
                     (chunk, names)
@@ -213,7 +211,7 @@ impl Source {
                     facts.dynamic = true;
                     facts.members.clear();
                 }
-                Ok(Parsed { tree, facts, bit_operators })
+                Ok(Parsed { tree, facts })
             }
         };
         Source { text, parsed }
@@ -259,7 +257,7 @@ impl Source {
         };
         let Some((chunk, names)) = &parsed.tree else { return Findings::default() };
         let view = View::new(chunk, names, &parsed.facts, program, runtime);
-        let mut findings = parsed.bit_operators.clone();
+        let mut findings = Vec::new();
         for check in [
             globals::check,
             blocking::check,

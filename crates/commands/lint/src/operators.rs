@@ -1,10 +1,7 @@
-//! Rewrites LuaJIT's extensions to Lua's syntax so that the parser can read them, and finds the operators that compute
-//! differently than in Lua 5.3.
+//! Rewrites LuaJIT's extensions to Lua's syntax so that the parser can read them.
 
 use splay_compat::lexer::{Lexer, Token, TokenKind};
-use splay_compat::operators::{BIT_OPERATOR, find};
-
-use crate::{Finding, FindingKind, Position};
+use splay_compat::operators::find;
 
 /// Logical operators need their real meaning, even though that moves the rest of their line to the right.
 const LOGICAL: [(&str, &str); 3] = [("&&", " and "), ("||", " or "), ("!", " not ")];
@@ -15,21 +12,15 @@ const BEFORE_OPERAND: [&str; 13] = [
 ];
 
 /// Returns a source that the parser can read, with everything on the same lines.
-pub fn replace(source: &str) -> (String, Vec<Finding>) {
+pub fn replace(source: &str) -> String {
     let source = &source.strip_prefix("#!").map_or_else(|| source.to_owned(), |rest| format!("--{rest}"));
-    let (mut plain, mut findings) = (replace_keywords(source), Vec::new());
+    let mut plain = replace_keywords(source);
     for operator in find(source.as_bytes()).into_iter().rev() {
         let range = operator.offset..operator.offset + operator.substitute.len();
         let logical = LOGICAL.iter().find(|(text, _)| *text == &source[range.clone()]);
         plain.replace_range(range, logical.map_or(operator.substitute, |(_, word)| word));
-        if operator.is_of_bits {
-            let column = source[..operator.offset].chars().rev().take_while(|c| *c != '\n').count() + 1;
-            let at = Position { line: operator.line(source.as_bytes()), column };
-            let hint = "use `2 ^ n` and `%` up to 53 bits, or the `bit` library if you want 32 bits";
-            findings.push(Finding::new(at, FindingKind::BitOperator, BIT_OPERATOR, hint));
-        }
     }
-    (plain, findings)
+    plain
 }
 
 /// Replaces `continue` and `const` with words of the same length. They are only keywords at the start of a statement.

@@ -2,34 +2,18 @@
 
 use super::lexer::{Lexer, TokenKind};
 
-/// The reason for a warning about a bit operator.
-pub const BIT_OPERATOR: &str =
-    "bit operators compute with signed 32-bit integers, unlike those of Lua 5.3: `1 << 40` is 256";
-
-/// Each operator, one of Lua 5.1 with the same length and place in the syntax, and whether it works on bits. Longer ones come
-/// first.
-const OPERATORS: [(&str, &str, bool); 21] = [
-    ("~>>=", "=   ", true),
-    ("~>>", "+  ", true),
-    ("<<=", "=  ", true),
-    (">>=", "=  ", true),
-    ("..=", "=  ", false),
-    ("<<", "+ ", true),
-    (">>", "+ ", true),
-    ("&=", "= ", true),
-    ("|=", "= ", true),
-    ("&&", "==", false),
-    ("||", "==", false),
-    ("!=", "~=", false),
-    ("+=", "= ", false),
-    ("-=", "= ", false),
-    ("*=", "= ", false),
-    ("/=", "= ", false),
-    ("%=", "= ", false),
-    ("&", "+", true),
-    ("|", "+", true),
-    ("~", "-", true),
-    ("!", "#", false),
+/// Each operator, and one of Lua 5.1 with the same length and place in the syntax. Longer ones come first.
+const OPERATORS: [(&str, &str); 10] = [
+    ("..=", "=  "),
+    ("&&", "=="),
+    ("||", "=="),
+    ("!=", "~="),
+    ("+=", "= "),
+    ("-=", "= "),
+    ("*=", "= "),
+    ("/=", "= "),
+    ("%=", "= "),
+    ("!", "#"),
 ];
 
 /// An operator in a source.
@@ -38,13 +22,6 @@ pub struct Operator {
     pub offset: usize,
     /// Lets a parser of Lua 5.1 read the source. It has another meaning.
     pub substitute: &'static str,
-    pub is_of_bits: bool,
-}
-
-impl Operator {
-    pub fn line(&self, source: &[u8]) -> usize {
-        1 + memchr::memchr_iter(b'\n', &source[..self.offset]).count()
-    }
 }
 
 pub fn find(source: &[u8]) -> Vec<Operator> {
@@ -55,10 +32,10 @@ pub fn find(source: &[u8]) -> Vec<Operator> {
         match token.kind {
             TokenKind::End | TokenKind::Broken => return found,
             TokenKind::Operator | TokenKind::Punctuation(_) if !rest.starts_with(b"~=") => {
-                if let Some(&(text, substitute, is_of_bits)) =
+                if let Some(&(text, substitute)) =
                     OPERATORS.iter().find(|known| rest.starts_with(known.0.as_bytes()))
                 {
-                    found.push(Operator { offset: token.start, substitute, is_of_bits });
+                    found.push(Operator { offset: token.start, substitute });
                     lexer = Lexer::starting_at(source, token.start + text.len());
                 }
             }

@@ -123,10 +123,8 @@ fn find_mistakes(library: &Library, extent: &Extent) -> Result<Vec<Warning>, Fai
     let (mut warnings, mut seen) = (Vec::new(), BTreeSet::new());
     for ((path, source), checked) in library.sources.iter().zip(library.check()?) {
         for finding in checked.findings {
-            // The runtime has its own warning about bit operators.
-            let is_wanted = finding.is_certain
-                && finding.code != FindingKind::BitOperator
-                && !(extent.is_submitted && finding.code == FindingKind::UnknownModule);
+            let is_wanted =
+                finding.is_certain && !(extent.is_submitted && finding.code == FindingKind::UnknownModule);
             if !is_wanted || !seen.insert(finding.message.clone()) {
                 continue;
             }

@@ -1,11 +1,9 @@
 //! The main chunk of an instance: its start, and its wait in `events.run`.
 
-use splay_compat::operators;
 use splay_scheduler::threads::ThreadStatus;
 
 use super::coroutines::Coroutine;
 use crate::host::EndReason;
-use crate::program::Program;
 use crate::vm::ctx::{Ctx, MainChunk};
 use crate::vm::loading::libraries::load_shared;
 use crate::vm::parts::MAIN_THREAD;
@@ -46,9 +44,6 @@ impl Ctx {
     #[cold]
     pub(in crate::vm) fn start_main_chunk(&self) {
         add(&self.totals.begun, 1);
-        if self.totals.begun.get() == 1 {
-            self.warn_of_bit_operators();
-        }
         if self.main_chunk.get() == MainChunk::Unloaded
             && let Err(message) = self.load_main_chunk()
         {
@@ -60,15 +55,6 @@ impl Ctx {
         }
         self.restore_cause(super::steps::Effect::Thread(MAIN_THREAD));
         self.resume(MAIN_THREAD, self.setup.arguments.len() as i32);
-    }
-
-    fn warn_of_bit_operators(&self) {
-        let Program { name, text, .. } = &*self.setup.program;
-        if let Some(operator) = operators::find(text).iter().find(|operator| operator.is_of_bits) {
-            self.warn("bit operators", || {
-                format!("{name}:{}: {}", operator.line(text), operators::BIT_OPERATOR)
-            });
-        }
     }
 
     /// Lets the main chunk wait in `events.run`, which is the native function of `stack`. Other threads do not wait.

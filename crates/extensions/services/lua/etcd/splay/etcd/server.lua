@@ -49,7 +49,7 @@ local function receive_chunks(c)
   local parts, size = {}, 0
   while true do
     local line, reason = c:receive("*l")
-    local length = line and tonumber(line:match("^%s*(%x+)") or "", 16)
+    local length = line and tonumber("0x" .. (line:match("^%s*(%x+)") or ""))
     size = size + (length or 0)
     if not length or size > MOST_BODY then return nil, reason or "invalid chunk" end
     if length == 0 then

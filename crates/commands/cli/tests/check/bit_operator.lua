@@ -1,2 +1,0 @@
-local size = 1 << 40
-print(size, "a & b", size ~= 0) -- a | b
