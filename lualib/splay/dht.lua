@@ -3,8 +3,8 @@
 --- doesn't send any messages.
 ---
 --- An identifier is either a number of up to 52 bits or a lowercase hexadecimal string of any
---- length. The identifiers in one call must have the same type and size. You can compare distances
---- with `<`, just like identifiers.
+--- length. A function raises an error unless its identifiers have the same type and size, and fit
+--- into `bits` if you pass that. You can compare distances with `<`, just like identifiers.
 ---
 --- You can pass a node in place of an identifier. It stands for its `id` field if it has one, and
 --- otherwise for its `node_id` or `node_hex_id`, to match the other arguments. A number doesn't
@@ -120,14 +120,33 @@ end)
 
 local NEEDS_BITS = "numeric identifiers need the argument `bits` here"
 
-local has_warned_of_mix = false
+-- The number of identifiers on a ring, by its bits. A number holds every integer below 2^53.
+local ring_sizes = base.common("sizes of rings", function()
+  local sizes = {}
+  for bits = 1, 53 do sizes[bits] = 2 ^ bits end
+  return sizes
+end)
 
--- Lua's arithmetic reads a string as a decimal number, which is wrong for a hexadecimal identifier.
-local function warn_of_mix()
-  if has_warned_of_mix then return end
-  has_warned_of_mix = true
-  require("splay.check_core").warn("mixed identifiers", "splay.dht got a number and a string, "
-    .. "and read the string as decimal; convert a hexadecimal identifier with tonumber(id, 16)")
+-- Raises the error that explains why identifiers don't go together. `c` is optional.
+local function reject(bits, a, b, c)
+  for _, id in ipairs { a or false, b or false, c } do
+    local kind, problem = type(id), nil
+    if kind ~= "number" and kind ~= "string" then
+      problem = "an identifier or a node expected, got " .. (id and kind or "nil")
+    elseif kind ~= type(a) then
+      problem = "one identifier is a number and another a string; make all of them with `dht.id`, "
+        .. "or all with `dht.hex_id`"
+    elseif kind == "string" and #id ~= #a then
+      problem = ("identifiers have %d and %d digits; give them the same `bits`"):format(#a, #id)
+    elseif kind == "number" and bits and not ring_sizes[bits] then
+      problem = ("a number has 1 to 52 bits, not %s; use `dht.hex_id`"):format(tostring(bits))
+    elseif kind == "number" and not (0 <= id and id < ring_sizes[bits or 53]) then
+      problem = ("%.17g is not an identifier of %d bits; give all identifiers the same `bits`")
+        :format(id, bits or 52)
+    end
+    if problem then error(problem, 3) end
+  end
+  error(NEEDS_BITS, 3)
 end
 
 local function own_id(operand) return type(operand) == "table" and operand.id or operand end
@@ -152,7 +171,8 @@ local function digits_of(id, bits)
   if type(id) == "string" then return id end
   if type(id) ~= "number" then error("an identifier or a node expected, got " .. type(id), 3) end
   if not bits then error(NEEDS_BITS, 3) end
-  if id < 0 or id >= 2 ^ bits or id % 1 ~= 0 then
+  if not ring_sizes[bits] then reject(bits, id, id) end
+  if id < 0 or id >= ring_sizes[bits] or id % 1 ~= 0 then
     error(("%s is not an identifier of %d bits"):format(id, bits), 3)
   end
   local padding = -bits % 4
@@ -182,8 +202,19 @@ end
 ---@param bits integer? size of the ring in bits; needed only to compare nodes with numbers
 ---@return boolean
 function M.between(id, a, b, bits)
-  if is_object[type(id)] or is_object[type(a)] or is_object[type(b)] then
+  local kind = type(id)
+  if kind ~= type(a) or kind ~= type(b) or is_object[kind] then
     id, a, b = ids_of(bits, id, a, b)
+    kind = type(id)
+    if kind ~= type(a) or kind ~= type(b) then reject(bits, id, a, b or false) end
+  end
+  if kind == "string" then
+    if #id ~= #a or #id ~= #b then reject(bits, id, a, b) end
+  elseif bits then
+    local size = ring_sizes[bits] or 0
+    if id >= size or a >= size or b >= size or id < 0 or a < 0 or b < 0 then
+      reject(bits, id, a, b)
+    end
   end
   if a < b then return a < id and id < b end
   if b < a then return a < id or id < b end
@@ -218,10 +249,14 @@ end
 function M.distance(a, b, bits)
   if is_object[type(a)] or is_object[type(b)] then a, b = ids_of(bits, a, b) end
   if type(a) == "number" then
-    if type(b) == "string" then warn_of_mix() end
-    return (b - a) % 2 ^ (bits or error(NEEDS_BITS, 2))
+    local size = type(b) == "number" and ring_sizes[bits]
+    if not size or a >= size or b >= size or a < 0 or b < 0 then reject(bits, a, b) end
+    return (b - a) % size
   end
-  return core.distance(a, b) or subtract(b, a)
+  local result = core.distance(a, b)
+  if result then return result end
+  if type(a) ~= "string" or type(b) ~= "string" or #a ~= #b then reject(bits, a, b) end
+  return subtract(b, a)
 end
 local distance = M.distance
 
@@ -254,13 +289,14 @@ end
 function M.xor(a, b, bits)
   if is_object[type(a)] or is_object[type(b)] then a, b = ids_of(bits, a, b) end
   if type(a) == "number" then
-    if type(b) == "string" then warn_of_mix() end
+    local size = type(b) == "number" and ring_sizes[bits or 53]
+    if not size or a >= size or b >= size or a < 0 or b < 0 then reject(bits, a, b) end
     local ah, bh = floor(a / 2 ^ 32), floor(b / 2 ^ 32)
     return bxor(ah, bh) * 2 ^ 32 + bxor(a - ah * 2 ^ 32, b - bh * 2 ^ 32) % 2 ^ 32
   end
   local result = core.xor(a, b)
   if result then return result end
-  if type(a) ~= "string" then error("an identifier or a node expected, got " .. type(a), 2) end
+  if type(a) ~= "string" or type(b) ~= "string" or #a ~= #b then reject(bits, a, b) end
   result = ""
   for i = 1, #a, 8 do
     local x, y = a:sub(i, i + 7), b:sub(i, i + 7)
@@ -301,8 +337,10 @@ end
 function M.common_digits(a, b, bits)
   if type(a) ~= "string" or type(b) ~= "string" then
     a, b = ids_of(bits, a, b)
+    if type(a) ~= type(b) then reject(bits, a, b) end
     a, b = digits_of(a, bits), digits_of(b, bits)
   end
+  if #a ~= #b then reject(bits, a, b) end
   return common_digits(a, b)
 end
 
@@ -317,9 +355,12 @@ end
 function M.common_bits(a, b, bits)
   if type(a) ~= "string" or type(b) ~= "string" then
     a, b = ids_of(bits, a, b)
-    if a == b and type(a) == "number" and bits then return bits end -- without the padding
+    if type(a) ~= type(b) then reject(bits, a, b) end
+    local is_same_number = a == b and type(a) == "number"
     a, b = digits_of(a, bits), digits_of(b, bits)
+    if is_same_number then return bits end -- without the padding
   end
+  if #a ~= #b then reject(bits, a, b) end
   local n = common_digits(a, b)
   local x, y = values[byte(a, n + 1)], values[byte(b, n + 1)]
   n = n * 4
@@ -397,6 +438,7 @@ local plain_xor, plain_ring_distance = M.xor, M.ring_distance
 ---@return T[]
 function M.closest(nodes, id, count, metric, bits)
   metric = metric or plain_xor
+  if bits and type(id) == "number" and id >= (ring_sizes[bits] or 0) then reject(bits, id, id) end
   if metric == plain_xor or metric == plain_ring_distance then
     local found = core.closest(nodes, id, count, metric == plain_ring_distance)
     if found then return found end

@@ -179,7 +179,7 @@ describe("results", function()
     math.randomseed(seed)
     for _ = 1, 300 do
       local a, b = dht.random_id(4 * math.random(12)), dht.random_id(4 * math.random(12))
-      b = a:sub(1, math.random(0, #a)) .. b
+      b = (a:sub(1, math.random(0, #a)) .. b:rep(12)):sub(1, #a)
       local common = 0
       while common < #a and a:byte(common + 1) == b:byte(common + 1) do common = common + 1 end
       expect(dht.common_digits(a, b)).equal(common)
@@ -206,7 +206,9 @@ describe("results", function()
       same_as(dht.closest(nodes, id, count), sorted(nodes, id, count, xor), what)
       same_as(dht.closest(nodes, id, count, dht.ring_distance),
         sorted(nodes, id, count, around), what .. " on the ring")
-      for _, node in ipairs(nodes) do node.id = math.floor(tonumber(node.id, 16) % 2 ^ 50) end
+      for _, node in ipairs(nodes) do
+        node.id = bits > 64 and 0 or tonumber(node.id, 16) % 2 ^ 50 -- some rounds have only ties
+      end
       id = math.random(2 ^ 31)
       same_as(dht.closest(nodes, id, count), sorted(nodes, id, count, dht.xor), what .. ", numbers")
     end
@@ -224,6 +226,20 @@ describe("results", function()
       for i, node in ipairs(nodes) do nodes[i] = node.name end
       same_as(dht.keepers(names, key), nodes, "key " .. key)
       same_as(dht.keepers(names, key, 3), { unpack(nodes, 1, 3) }, "three for key " .. key)
+    end
+  end)
+
+  it("of identifiers that don't go together are errors", function()
+    local function between(a, b, bits) return dht.between(a, b, b, bits) end
+    local function closest(a, b, bits) return dht.closest({ { id = b } }, a, 1, dht.xor, bits) end
+    for _, f in ipairs {
+      between, closest, dht.distance, dht.ring_distance, dht.xor, dht.common_digits, dht.common_bits,
+    } do
+      expect(function() f(5, "0010", 16) end).errors("a number and another a string")
+      expect(function() f("0010", 5, 16) end).errors("a number and another a string")
+      expect(function() f("ff", "000f") end).errors("have %d and %d digits")
+      expect(function() f(dht.id "key", 5, 16) end).errors("not an identifier of 16 bits")
+      expect(function() f(5, 4, 160) end).errors("1 to 52 bits")
     end
   end)
 
