@@ -1,4 +1,4 @@
---- Encodes and decodes JSON through the JSON4Lua API. New programs should use `cjson` instead.
+--- Encodes and decodes JSON through the JSON4Lua API. New programs should use `splay.json` instead.
 
 local type, pairs, tostring = type, pairs, tostring
 
@@ -47,10 +47,14 @@ local function encodable(value)
     or kind == "table" or value == M.null or is_node(value)
 end
 
+-- Lua and `cjson` write 14 digits, which would round an identifier.
+local function is_exact(number) return number % 1 == 0 and math.abs(number) <= 2 ^ 53 end
+
 local function encode(value, depth)
   local kind = type(value)
   if kind == "nil" or value == M.null then return "null" end
   if kind == "boolean" then return tostring(value) end
+  if kind == "number" and is_exact(value) then return ("%.0f"):format(value) end
   if kind == "string" or kind == "number" or is_node(value) then
     return require("cjson").encode(value)
   end
@@ -68,7 +72,8 @@ local function encode(value, depth)
   end
   for key, item in pairs(value) do
     if encodable(key) and encodable(item) then
-      parts[#parts + 1] = encode(tostring(key), depth + 1) .. ":" .. encode(item, depth + 1)
+      local name = type(key) == "number" and is_exact(key) and encode(key) or tostring(key)
+      parts[#parts + 1] = encode(name, depth + 1) .. ":" .. encode(item, depth + 1)
     end
   end
   return "{" .. table.concat(parts, ",") .. "}"

@@ -1,18 +1,19 @@
 --- Sends and receives JSON over a stream, one value per line.
 
 local cjson = require "cjson"
+local encode = require("splay.cjson_core").exact(cjson.encode)
 
 ---@class splay.json
 local M = {}
 
---- Encodes a value as a single line of JSON.
+--- Encodes a value as a single line of JSON. Unlike `cjson`, it writes integers exactly.
 ---
 --- `json.encode({ 1, 2 })  --> "[1,2]"`
 ---
 --- Errors: raises "Cannot serialise ..." if JSON can't represent the value.
 ---@param data any
 ---@return string text
-M.encode = cjson.encode
+M.encode = encode
 
 --- Decodes a JSON string. JSON null becomes `cjson.null`.
 ---
@@ -41,7 +42,7 @@ M.decode = cjson.decode
 ---@return integer|nil sent
 ---@return string? err
 function M.send(socket, data)
-  return socket:send(cjson.encode(data) .. "\n")
+  return socket:send(encode(data) .. "\n")
 end
 
 --- Receives a line and decodes it.

@@ -168,4 +168,18 @@ describe("json", function()
   end)
 end)
 
+describe("identifiers", function()
+  it("keep their digits, except in cjson", function()
+    for _, json in ipairs { require "splay.json", require "json" } do
+      for bits = 1, 53 do
+        local number, digits = 2 ^ bits - 1, ("%.0f"):format(2 ^ bits - 1)
+        expect(json.encode { -number }).equal("[-" .. digits .. "]")
+        expect(json.decode(json.encode { [number] = 1, x = 1 })[digits]).equal(1)
+      end
+      expect(json.encode(0.1 + 0.2)).equal("0.3")
+    end
+    expect(require("cjson").encode(2 ^ 52)).equal("4.5035996273705e+15")
+  end)
+end)
+
 test.run()

@@ -6,6 +6,10 @@ use std::io::Write;
 use super::{InvalidNumbers, JsonSettings, MAX_NESTING};
 use crate::vm::{LuaType, Stack};
 
+/// Up to 2^53, a number can hold every integer.
+const MAX_EXACT_INTEGER: f64 = 9_007_199_254_740_992.0;
+const MAX_EXACT_DIGITS: usize = 16;
+
 pub(super) struct Encoder<'a> {
     pub stack: Stack<'a>,
     pub settings: &'a JsonSettings,
@@ -152,7 +156,9 @@ impl Encoder<'_> {
             }
             return Ok(());
         }
-        write_general(self.out, number, self.settings.precision);
+        let is_exact =
+            self.settings.has_exact_integers && number.fract() == 0.0 && number.abs() <= MAX_EXACT_INTEGER;
+        write_general(self.out, number, if is_exact { MAX_EXACT_DIGITS } else { self.settings.precision });
         Ok(())
     }
 }

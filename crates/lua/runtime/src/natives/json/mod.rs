@@ -13,7 +13,7 @@ use crate::vm::{NativeError, NativeFunction, NativeModule, NativeResult, Return,
 /// The module: `new(safe)` makes a `cjson` table with settings of its own.
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.cjson_core",
-    open: |_, stack| function_table(stack, &[(c"new", new), (c"decode_at", decode_at)]),
+    open: |_, stack| function_table(stack, &[(c"new", new), (c"decode_at", decode_at), (c"exact", exact)]),
 };
 
 /// Treatment of numbers that JSON has no text for.
@@ -38,6 +38,8 @@ struct JsonSettings {
     decode_max_depth: usize,
     /// Significant digits of numbers.
     precision: usize,
+    /// Integers of up to 53 bits keep all their digits.
+    has_exact_integers: bool,
     /// Only its setter uses this: the buffer is always reused.
     keep_buffer: bool,
     encode_invalid_numbers: InvalidNumbers,
@@ -55,6 +57,7 @@ impl JsonSettings {
             encode_max_depth: 1000,
             decode_max_depth: 1000,
             precision: 14,
+            has_exact_integers: false,
             keep_buffer: true,
             encode_invalid_numbers: InvalidNumbers::Refuse,
             decode_invalid_numbers: true,
@@ -166,6 +169,23 @@ fn at_most(stack: Stack, count: c_int) -> Result<(), NativeError> {
     Ok(())
 }
 
+fn encode_with(stack: Stack, settings: JsonSettings) -> NativeResult {
+    one_argument(stack)?;
+    let mut buffer = BUFFER.take();
+    let result = encode::Encoder { stack, settings: &settings, out: &mut buffer }.value(1, 0);
+    if result.is_ok() {
+        stack.push_bytes(&buffer);
+    }
+    if buffer.capacity() <= MAX_KEPT_BUFFER_BYTES {
+        buffer.clear();
+        BUFFER.set(buffer);
+    }
+    match result {
+        Ok(()) => Ok(Return::Values(1)),
+        Err(message) => fail(stack, settings.safe, message),
+    }
+}
+
 /// Largest value of settings that are C integers.
 const INT_MAX: f64 = 2_147_483_647.0;
 
@@ -184,22 +204,21 @@ native! {
     }
 
     /// `encode(value) -> text`
-    fn encode(cx, stack) {
-        let settings = *settings(stack);
-        one_argument(stack)?;
-        let mut buffer = BUFFER.take();
-        let result = encode::Encoder { stack, settings: &settings, out: &mut buffer }.value(1, 0);
-        if result.is_ok() {
-            stack.push_bytes(&buffer);
+    fn encode(cx, stack) { encode_with(stack, *settings(stack)) }
+
+    /// `exact(cjson.encode) -> function` with the same settings, which doesn't round integers. lua-cjson itself does.
+    fn exact(cx, stack) {
+        stack.set_top(1);
+        // The program may have brought its own `cjson`.
+        if stack.native(1).is_some_and(|function| std::ptr::fn_addr_eq(function, encode as NativeFunction)) {
+            stack.push_upvalue(1, 1);
+            stack.push_closure(encode_exactly, 1);
         }
-        if buffer.capacity() <= MAX_KEPT_BUFFER_BYTES {
-            buffer.clear();
-            BUFFER.set(buffer);
-        }
-        match result {
-            Ok(()) => Ok(Return::Values(1)),
-            Err(message) => fail(stack, settings.safe, message),
-        }
+        Ok(Return::Values(1))
+    }
+
+    fn encode_exactly(cx, stack) {
+        encode_with(stack, JsonSettings { has_exact_integers: true, ..*settings(stack) })
     }
 
     /// `decode(text) -> value`
