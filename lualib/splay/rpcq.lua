@@ -2,7 +2,8 @@
 --- are multiplexed over a single connection.
 
 ---@class splay.rpcq.settings: splay.rpc.settings
----@field window_size integer maximum number of outstanding calls per connection; default 128
+---@field window_size number maximum number of outstanding calls per connection; no limit by
+--- default
 ---@field reconnect_interval number maximum time between connection attempts, in seconds; default 5
 ---@field clean_timeout number how long a connection can be idle before it is closed, in seconds;
 --- default 60
@@ -12,7 +13,7 @@
 local M, core = require "splay.rpc_common"("rpcq", {
   default_timeout = 60,
   clean_timeout = 60,
-  window_size = 128,
+  window_size = math.huge,
   reconnect_interval = 5,
 })
 

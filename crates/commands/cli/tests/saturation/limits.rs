@@ -105,21 +105,6 @@ fn long_strings_that_differ_in_one_byte_stay_apart() {
 }
 
 #[test]
-fn a_full_window_is_named() {
-    let workspace = Workspace::with(
-        "require 'splay.base'
-        local rpcq = require 'splay.rpcq'
-        rpcq.settings.window_size = tonumber(arg[1])
-        rpcq.server(job.me)
-        require('splay.load').open { rate = 2000, request = function() rpcq.ping(job.nodes[1]) end }
-        events.run()",
-    );
-    let command = "sim app.lua -n 3 --latency 50ms --for 1s";
-    assert_warns_once(&splay(&workspace, &format!("{command} -- 128")), "window_size");
-    assert!(!splay(&workspace, &format!("{command} -- 5000")).err.contains("warning"));
-}
-
-#[test]
 fn changing_the_load_loses_no_request() {
     let workspace = Workspace::with(
         "require 'splay.base'

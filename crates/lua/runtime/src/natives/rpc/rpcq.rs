@@ -44,8 +44,6 @@ pub const MODULE: NativeModule = NativeModule {
 
 shared_functions!(Rpcq);
 
-/// Unanswered calls on one connection without a setting.
-const DEFAULT_WINDOW: f64 = 128.0;
 /// Longest time between attempts to connect without a setting, seconds.
 const DEFAULT_RECONNECT: f64 = 5.0;
 /// Time between the first two attempts to connect. It doubles from one to the next.
@@ -201,7 +199,7 @@ impl Peer {
                 return Ok(());
             }
         }
-        let window = rpcq.common.setting(cx.main_stack(), c"window_size").unwrap_or(DEFAULT_WINDOW).max(1.0);
+        let window = rpcq.common.setting(cx.main_stack(), c"window_size").unwrap_or(f64::INFINITY).max(1.0);
         let mut calls = self.calls.borrow_mut();
         let mut queue = self.queue.borrow_mut();
         while (self.in_flight.get() as f64) < window {
@@ -218,14 +216,6 @@ impl Peer {
             cx.count_frame(kind, call.frame.len());
             self.in_flight.set(self.in_flight.get() + 1);
             self.out.borrow_mut().buffer().extend_from_slice(&call.frame);
-        }
-        if self.connected.get() && queue.back().is_some_and(|number| calls.contains_key(number)) {
-            cx.warn("rpcq window", || {
-                format!(
-                    "calls had to wait because splay.rpcq allows only {window} outstanding calls per connection, which limits \
-                     throughput; raise `rpcq.settings.window_size`"
-                )
-            });
         }
         drop((calls, queue));
         if let Some(socket) = self.socket.get().filter(|_| self.connected.get()) {

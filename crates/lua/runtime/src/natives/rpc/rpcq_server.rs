@@ -20,8 +20,12 @@ use crate::codec::llenc;
 use crate::vm::reporting::kinds::Kind;
 use crate::vm::{Ctx, SocketHandler, ThreadEnd, ThreadOutcome};
 
-/// Answers kept per caller for repetition: at least any caller's window of unanswered calls.
+/// Answers kept per caller for repetition, however old they are.
 const ANSWERS_KEPT: usize = 256;
+/// A caller can have any number of calls in flight, so further answers are kept while they may be on their way.
+const TIME_IN_FLIGHT: Duration = Duration::from_secs(2);
+/// The error of a repeated call whose answer is no longer kept.
+const REPLY_LOST: &str = "reply lost";
 /// Bytes of answers kept per caller.
 const ANSWER_BYTES_KEPT: usize = 1 << 20;
 /// How long a caller may stay away and still be recognised.
@@ -47,8 +51,12 @@ pub(super) struct Server {
 struct Session {
     connection: RefCell<Weak<Connection>>,
     running: RefCell<FxHashSet<u64>>,
-    answers: RefCell<VecDeque<(u64, Vec<u8>)>>,
+    /// Each with the number of its call, and its time.
+    answers: RefCell<VecDeque<(u64, Duration, Vec<u8>)>>,
     answer_bytes: Cell<usize>,
+    /// The highest number of a call that has been answered, and of one whose answer has been dropped since.
+    last_answered: Cell<u64>,
+    last_forgotten: Cell<u64>,
     /// The caller has lost a connection and come back.
     returned: Cell<bool>,
     /// One proof holds for the connection. Only callers of the same origin resume the session, which has their answers.
@@ -147,13 +155,17 @@ impl SocketHandler for Server {
 }
 
 impl Session {
-    fn keep(&self, number: u64, frame: Vec<u8>) {
+    fn keep(&self, now: Duration, number: u64, frame: Vec<u8>) {
         let mut answers = self.answers.borrow_mut();
         let mut bytes = self.answer_bytes.get() + frame.len();
-        answers.push_back((number, frame));
-        while answers.len() > ANSWERS_KEPT || (bytes > ANSWER_BYTES_KEPT && answers.len() > 1) {
-            if let Some((_, old)) = answers.pop_front() {
+        answers.push_back((number, now, frame));
+        self.last_answered.update(|last| last.max(number));
+        while (answers.len() > ANSWERS_KEPT && answers[0].1 + TIME_IN_FLIGHT < now)
+            || (bytes > ANSWER_BYTES_KEPT && answers.len() > 1)
+        {
+            if let Some((number, _, old)) = answers.pop_front() {
                 bytes -= old.len();
+                self.last_forgotten.update(|last| last.max(number));
             }
         }
         self.answer_bytes.set(bytes);
@@ -227,15 +239,24 @@ impl Connection {
             return Some(());
         }
         // Numbers repeat only after a caller has come back.
+        let may_repeat = session.returned.get() && number <= session.last_answered.get();
         let known =
-            || session.answers.borrow().iter().find(|(n, _)| *n == number).map(|(_, frame)| frame.clone());
-        if session.returned.get()
-            && let Some(known) = known()
-        {
+            || session.answers.borrow().iter().find(|kept| kept.0 == number).map(|kept| kept.2.clone());
+        if may_repeat && let Some(known) = known() {
             cx.kinds.count_received(Kind::RPCQ_RETRANSMISSION);
             cx.count_frame(Kind::RPCQ_RETRANSMISSION, known.len());
             self.out.borrow_mut().buffer().extend_from_slice(&known);
             self.plan_flush(cx);
+            return Some(());
+        }
+        // Calls arrive in the order of their numbers, so this one has run already.
+        if may_repeat && number <= session.last_forgotten.get() {
+            cx.kinds.count_received(Kind::RPCQ_RETRANSMISSION);
+            let error = |out: &mut Vec<u8>| {
+                out.extend_from_slice(b"d5:error");
+                benc::write_string(out, REPLY_LOST.as_bytes());
+            };
+            self.send(cx, number, error, false);
             return Some(());
         }
         cx.owe_receive(frame.len());
@@ -292,7 +313,7 @@ impl Connection {
         cx.count_frame(Kind::RPCQ_REPLY, out.buffer().len() - start);
         if keep {
             let frame = out.buffer()[start..].to_vec();
-            self.session.borrow().keep(number, frame);
+            self.session.borrow().keep(cx.pass_start(), number, frame);
         }
         if self.is_open() {
             out.flush_if_urgent(cx, self.socket);
@@ -393,7 +414,7 @@ impl Answer {
                     Ok(())
                 })
                 .expect("writing to memory cannot fail");
-                self.session.keep(self.number, frame);
+                self.session.keep(cx.pass_start(), self.number, frame);
             }
         }
     }
