@@ -227,18 +227,21 @@ end
 --- ```
 ---
 --- On real machines, rounds are only as closely synchronized as the machines' clocks.
+---
+--- Errors: raises an error if the period is shorter than a microsecond.
 ---@param period number length of a round, in seconds
 ---@param f fun(round: integer)
 ---@return splay.thread ticker kill this thread to stop the calls
 function M.rounds(period, f)
-  local time = require("splay.misc_core").time
-  local start = (base.globals().job or {}).started or time()
+  if type(period) ~= "number" or period < 1e-6 or period ~= period then
+    error("bad argument #1 to 'rounds' (a period of at least a microsecond expected)", 2)
+  end
+  local start = (base.globals().job or {}).started or require("splay.misc_core").time()
   return core.thread(function()
-    -- A timer that is early by a rounding error must not begin a round twice.
-    local round = math.floor((time() - start) / period + 1e-6)
+    local round, wait = 0, nil
     while true do
-      round = math.max(round, math.floor((time() - start) / period)) + 1
-      core.sleep(start + round * period - time())
+      round, wait = core.next_round(start, period, round)
+      core.sleep(wait)
       local now = round
       core.thread(function() f(now) end)
     end

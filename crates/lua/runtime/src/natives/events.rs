@@ -19,6 +19,7 @@ pub const MODULE: NativeModule = NativeModule {
                 (c"thread", thread),
                 (c"yield", yield_),
                 (c"sleep", sleep),
+                (c"next_round", next_round),
                 (c"wait", wait),
                 (c"fire", fire),
                 (c"unlocked", unlocked),
@@ -98,6 +99,22 @@ if !stack.wants_results() {
             _ => cx.sleep(id, None),
         }
         Ok(Return::Suspend)
+    }
+
+    /// `next_round(start, period, last) -> round, seconds` until it begins. Lua's numbers are too coarse for a time since 1970 in
+    /// nanoseconds, so instances that computed this at different times would wake at different instants.
+    fn next_round(cx, stack) {
+        let start = Duration::from_micros((stack.check_number(1)? * 1e6).round() as u64);
+        let (period, last) = (stack.check_number(2)?, stack.check_number(3)?);
+        let elapsed = cx.wall().as_nanos() as i128 - start.as_nanos() as i128;
+        let begin_of = |round: f64| (round * period * 1e9).round() as i128;
+        let mut round = (elapsed as f64 / (period * 1e9)).floor().max(last + 1.0);
+        while begin_of(round) <= elapsed {
+            round += 1.0;
+        }
+        stack.push_number(round);
+        stack.push_number(begin_of(round).saturating_sub(elapsed) as f64 / 1e9);
+        Ok(Return::Values(2))
     }
 
     /// `wait(event[, timeout]) -> arguments` or `true, arguments` / `false, "timeout"`.
