@@ -27,7 +27,8 @@ function M.start(settings)
   })
   local p, on, me, rpc = self.p, self.on, messages.me(), self:rpc(self.p.timeout)
   local view = partial_view.new(2 * p.c, self:first_view(p.c)) -- has room for a buffer
-  local reply = settings and settings.plain and "exchange_views_reply" or "reply" -- fits a prefix
+  local is_plain = settings and rawget(settings, "plain")
+  local reply = is_plain and "exchange_views_reply" or "reply" -- fits a prefix
   self:assume_no_nat()
 
   -- This node and c/2 - 1 random entries, if possible without the H oldest.

@@ -32,7 +32,8 @@ function M.new(given)
   local me = pastry.me
   local groups = {} -- identifier: children, parent, handler of a member, created (at its root)
   local seen, seen_before = {}, {} -- stamps of messages of the last minutes
-  local tag = not given.plain and self.name or nil -- marks its messages among those of Pastry
+  -- Marks its messages among those of Pastry.
+  local tag = not rawget(given, "plain") and self.name or nil
   local other_forward, other_deliver = pastry.forward, pastry.deliver
 
   local function route(id, message)

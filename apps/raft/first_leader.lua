@@ -9,7 +9,7 @@ local M = {}
 ---@return any
 function M.as_text(settings)
   if type(settings) ~= "table" then return settings end
-  local leader = settings.leader
+  local leader = rawget(settings, "leader")
   local kind = type(leader)
   local is_node = kind == "userdata" or kind == "table" and leader.ip and leader.port
   if not is_node and kind ~= "number" then return settings end

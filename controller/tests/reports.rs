@@ -31,8 +31,13 @@ fn reports(job: &str, text: &str, number: u64) -> Vec<Event> {
         sent_messages: Some(number),
         wire_bytes: Some(number),
     };
-    let counts =
-        MessageCounts { sent: number, received: number, bytes: number, dropped: number, on_links: 0 };
+    let counts = MessageCounts {
+        sent: number,
+        received: number,
+        bytes: number,
+        dropped: number,
+        ..Default::default()
+    };
     let row = CounterRow {
         seconds: 1,
         live: small,

@@ -224,8 +224,7 @@ end
 
 --- Declares that the protocol tolerates faults that `splay hunt` doesn't inject by default. The
 --- hunt then injects them too, unless you pass `--kinds`. Call this function at startup. It has no
---- effect on other commands. `wipe` and `disk` faults need `--sandbox`, so a hunt refuses to start
---- without that option.
+--- effect on other commands.
 ---
 --- To declare a group of replicas that needs a quorum, write `minority:LIST`, or `third:LIST` if
 --- fewer than a third of them may fail. `LIST` is a list of instances or the name of a group.

@@ -53,14 +53,22 @@ local function likest(name, defaults)
   return best
 end
 
-local function unknown(name, defaults)
+local function unknown(name, defaults, level)
   local known = {}
   for k, v in pairs(defaults) do known[#known + 1] = ("%s (%s)"):format(k, tostring(v)) end
   sort(known)
   local meant = likest(name, defaults)
   error(("unknown parameter `%s`; %sthere are: %s"):format(name,
-    meant and ("did you mean `%s`? "):format(meant) or "", concat(known, ", ")), 0)
+    meant and ("did you mean `%s`? "):format(meant) or "", concat(known, ", ")), level or 0)
 end
+
+-- Every parameter has a default, so a missing one is a misspelling, which nil would hide.
+local strict = require("splay.base_core").common("metatable of parameters", function()
+  local function reject(parameters, name)
+    if type(name) == "string" then unknown(name, parameters, 3) end
+  end
+  return { __index = reject, __metatable = false }
+end)
 
 -- Layers read parameters such as `cyclon.c` themselves, when they start.
 local function is_of_layer(name, defaults)
@@ -86,18 +94,22 @@ end
 --- ```
 ---
 --- Errors: raises an error if an argument isn't listed in `defaults` or its value has the wrong
---- type. The message names the argument.
+--- type. The message names the argument. Reading a name that isn't listed from the result raises
+--- an error too; to test for one, use `rawget`.
 ---@param defaults table<string, number|string|boolean> the parameters and their default values
 ---@param list string[]? arguments to parse instead of `job.args` and the global `arg`
 ---@return table<string, any> parameters a new table
 function M.parameters(defaults, list)
-  local parameters = {}
+  local parameters = setmetatable({}, strict)
   for name, value in pairs(defaults) do
     local kind = type(value)
     if kind ~= "number" and kind ~= "string" and kind ~= "boolean" then
       error(("parameters: default of `%s` is a %s"):format(name, kind), 2)
     end
     parameters[name] = value
+    if not list and type(name) == "string" and name:find(".", 1, true) then
+      require("splay.layer_core").declare(name)
+    end
   end
 
   local function read(words)

@@ -11,17 +11,28 @@
 --- records  --> { { term = 3, vote = 1 } }
 --- ```
 ---
---- Each instance needs its own file. The simulator and the sandbox take care of this for you, but
---- with a plain `splay run` all instances share the current folder, so include `job.position` in
---- the file name. `open` warns you if several instances share a file, or if the journal was left in
---- the current folder by an earlier run.
+--- Each instance of a run has its own journals, which survive a restart but not the run. They're in
+--- `files/N` in the results. To keep a journal between runs, give it an absolute path that includes
+--- `job.position`. Under `splay lua`, a journal is an ordinary file.
 ---
 --- The file format is described in
 --- [Wire formats](../wire-formats.md#splayjournal-a-file-of-records).
 local benc, md5 = require "splay.benc", require("splay.md5_core").hex
-local claim = require("splay.disk_core").claim_journal
+local core = require "splay.disk_core"
 
 local M = {}
+
+-- In `splay run`, all other files are in the current folder. A program may still look at its
+-- journal, or remove it, under the name that it gave.
+if core.has_journal_folder() then
+  local open, remove, rename = io.open, os.remove, os.rename
+  function io.open(name, ...) return open(core.find_journal(name) or name, ...) end
+  function os.remove(name) return remove(core.find_journal(name) or name) end
+  function os.rename(old, new)
+    local from, to = core.find_journal(old), core.find_journal(new)
+    return rename(from or old, to or from and core.place_journal(new) or new)
+  end
+end
 
 -- First line of a file. Files of version 1 have none and begin with a digit.
 local VERSION = 2
@@ -29,7 +40,7 @@ local HEADER = "splay.journal " .. VERSION .. "\n"
 
 --- `local log = assert(journal.open("rounds"))`
 ---@class splay.journal
----@field name string the file name
+---@field name string the path of the file
 ---@field file file*? nil after `close`
 ---@field empty boolean true until the file's header line has been written
 local Journal = {}
@@ -152,7 +163,9 @@ end
 ---@return table|string records the records in the order they were appended, or the error message
 ---@return string? damage describes which bytes were unreadable and which file they were moved to
 function M.open(name)
-  claim(name)
+  local path, problem = core.place_journal(name)
+  if not path then return nil, problem end
+  name = path
   local text, reason = read(name)
   if not text then return nil, reason end
   local version, at = version_of(text)

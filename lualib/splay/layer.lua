@@ -130,7 +130,8 @@ end
 --- ```
 ---
 --- Errors: raises an error if a setting isn't listed in `defaults`, if its type differs from the
---- default's, or if the name is already in use.
+--- default's, if the name is already in use, or if an argument such as `flod.fanout=5` names no
+--- protocol.
 ---@param protocol string the name of the protocol's module
 ---@param settings table<string, any>? the table passed to the protocol's `start` function
 ---@param defaults table<string, any>? the protocol's parameters and their default values
@@ -140,7 +141,9 @@ function M.new(protocol, settings, defaults)
   if type(settings) ~= "table" then
     error(("the settings of %s are a table, not a %s"):format(protocol, type(settings)), 3)
   end
-  local name, plain, p = settings.name or protocol, settings.plain or false, {}
+  -- The settings may come from `cli.parameters`, which rejects names that weren't declared.
+  local name, plain = rawget(settings, "name") or protocol, rawget(settings, "plain") or false
+  local p = {}
   if not core.is_name(name) then
     error("a layer's name has at most 20 letters, digits and `_`, not " .. tostring(name), 3)
   elseif find(name) then
@@ -160,6 +163,11 @@ function M.new(protocol, settings, defaults)
   shared.metatables[key] = shared.metatables[key] or new_metatable(protocol, name, plain)
   local self = setmetatable({ p = p }, shared.metatables[key])
   configure(self, given)
+  local stray, stray_name = core.find_stray_argument()
+  if stray then
+    error(("argument `%s`: there is no protocol `%s`; correct the name, or declare the argument "
+      .. "with `cli.parameters` before starting a layer"):format(stray, stray_name), 0)
+  end
   own.layers = own.layers or setmetatable({}, shared.of_array)
   own.layers[#own.layers + 1] = self
   return self

@@ -26,9 +26,9 @@
 --- message is lost. An error in `request` kills its thread, which in a closed loop also stops the
 --- client. The request then no longer counts as pending, and produces no sample.
 ---
---- A request that returns nothing, or just `nil`, counts as a success. Make sure to return both
---- results of a remote call, as in `return rpc.call(server, "get")`, because a failure can only be
---- detected from the second result, the error message.
+--- A request that returns nothing counts as a success. Return both results of a remote call, as in
+--- `return rpc.call(server, "get")`. A request that returns only `nil` raises an error, because
+--- that may be a failure that has lost its reason.
 ---
 --- In experiments and in a run's summary, `throughput` covers the whole service. It counts the
 --- successful requests per second across all instances, from the end of the first warm-up until the
@@ -36,12 +36,13 @@
 --- measures in `samples.csv` are used to compute the total: `load_active` is 1 when an instance
 --- starts measuring and 0 when it stops, and `warming_up` records the latencies during the warm-up.
 ---
---- An instance warms up again after a restart. During that warm-up, its requests count towards the
---- service's throughput, but not towards `latency` or `failed`. Under churn, use the experiment's
---- `warm_up` setting instead.
+--- A workload warms up once per run: an instance that starts it later, or restarts, measures from
+--- the same time as the first one. On a testbed, this holds for the instances of each machine.
 local events, measure = require "splay.events", require "splay.measure"
 local find_problem = require("splay.load_settings").find_problem
+local has_succeeded_with = require("splay.load_settings").has_succeeded
 local mark, warn = require("splay.measure_core").mark, require("splay.layer_core").warn
+local warm_up_left = require("splay.measure_core").warm_up
 -- Faults do not change the monotonic clock.
 local clock = require("splay.misc_core").now
 
@@ -100,9 +101,10 @@ end
 -- Returns the handle, a function that tells whether the load goes on, and one that makes a request.
 -- `send` returns whether its request has succeeded, and perhaps the name of its operation.
 local function begin(settings, send)
-  local measured_from = clock() + (settings.warm_up or 0)
   local prefix, is_running = settings.name and settings.name .. "." or "", true
-  local meter = meters[prefix]
+  local meter, warm_up = meters[prefix], settings.warm_up or 0
+  -- An instance's later workloads are further phases, each with a warm-up of its own.
+  local measured_from = clock() + (meter and warm_up or warm_up_left(prefix, warm_up))
   if not meter or meter.workloads == 0 then meter = start_meter(prefix, measured_from) end
   meter.workloads = meter.workloads + 1
   local function request(thread, start, ...)
@@ -172,10 +174,7 @@ local function start_open(settings, send)
 end
 
 local function sender(settings)
-  return function(...)
-    local result, reason = settings.request(...)
-    return result ~= false and (result ~= nil or reason == nil)
-  end
+  return function(...) return has_succeeded_with("request", settings.request(...)) end
 end
 
 ---@class splay.load.closed
@@ -184,7 +183,7 @@ end
 --- response. It receives the client's index and the request's sequence number
 ---@field think? number|fun():number the think time between requests, in seconds, or a function that
 --- returns it
----@field warm_up? number seconds before this instance starts measuring; defaults to 0
+---@field warm_up? number seconds before the measurement starts; defaults to 0
 ---@field name? string a prefix for the names of this workload's measures
 
 --- Starts closed-loop clients, each of which sends its next request once the previous one has
@@ -205,7 +204,7 @@ end
 ---@field rate number the mean number of requests per second from this instance
 ---@field request fun(number: integer): any sends one request and waits for the response. It
 --- receives the request's sequence number
----@field warm_up? number seconds before this instance starts measuring; defaults to 0
+---@field warm_up? number seconds before the measurement starts; defaults to 0
 ---@field name? string a prefix for the names of this workload's measures
 
 --- Starts an open-loop workload with Poisson arrivals, running each request in its own thread.
@@ -283,7 +282,7 @@ end
 ---@field clients? integer runs a closed loop, as in `load.closed`
 ---@field think? number|fun():number the closed loop's think time
 ---@field rate? number runs an open loop, as in `load.open`
----@field warm_up? number seconds before this instance starts measuring; defaults to 0
+---@field warm_up? number seconds before the measurement starts; defaults to 0
 ---@field name? string a prefix for the names of this workload's measures
 
 --- Runs one of YCSB's core workloads against your store's functions. Besides the usual measures, it
@@ -301,8 +300,9 @@ end
 --- The keys follow an exact Zipf law, unlike those of YCSB's scrambled generator, so conflict rates
 --- are higher than YCSB's. With 1,000 keys, the hottest one gets 13% of the requests instead of 4%.
 ---
---- A function fails by returning `false` or `nil, reason`. `read` can also return `true, value`, as
---- `log:submit` does. There's no loading phase, and a history expects the store to start empty.
+--- A function fails by returning `false` or `nil, reason`. Only `read` and `scan` may return just
+--- `nil`. `read` can also return `true, value`, as `log:submit` does. There's no loading phase, and
+--- a history expects the store to start empty.
 ---
 --- `client` numbers this workload's clients from 1. Each has one request at a time, and is a
 --- session in the history. An open loop adds a client whenever all the others are busy.

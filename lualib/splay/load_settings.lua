@@ -1,4 +1,4 @@
---- Checks the settings that the functions of `splay.load` take.
+--- Checks the settings that the functions of `splay.load` take, and what their callbacks return.
 
 local M = {}
 
@@ -68,6 +68,19 @@ function M.find_problem(settings, is_required)
       return ("`%s` must be %s"):format(name, expected)
     end
   end
+end
+
+--- Judges the results of a request. Raises an error if they don't tell.
+---@param setting string the name of the function that has returned them
+---@param ... any
+---@return boolean
+function M.has_succeeded(setting, ...)
+  local result, reason = ...
+  if result == nil and select("#", ...) == 1 then
+    error(("splay.load: `%s` returned just nil, which may be a success or a failure; return true, "
+      .. "false, or both results of a remote call"):format(setting), 0)
+  end
+  return result ~= false and (result ~= nil or reason == nil)
 end
 
 return M

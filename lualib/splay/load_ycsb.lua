@@ -22,6 +22,8 @@ local NEEDS = {
   read_modify_write = { "read", "update" },
 }
 local MAX_SCAN_LENGTH = 100
+local has_succeeded = require("splay.load_settings").has_succeeded
+
 local FIELD_BYTES = 100 -- an update of YCSB writes one field
 local PADDING = "_"
 
@@ -59,7 +61,7 @@ local function draw_operation(mix)
   return chosen
 end
 
--- Takes the results of one of the store's functions, such as those of `rpc.call` or `log:submit`.
+-- Takes the results of `read` or `scan`, such as those of `rpc.call` or `log:submit`.
 ---@param first any
 ---@param second any
 ---@return boolean has_succeeded
@@ -126,7 +128,8 @@ local function new_accesses(settings, store)
     writes = writes + 1
     local label = name .. writes
     local operation = invoke(client, "put", key, label)
-    local ok = outcome_of(put(key, padded(label), client))
+    local setting = put == store.update and "update" or "insert"
+    local ok = has_succeeded(setting, put(key, padded(label), client))
     if operation and ok then operation:ok() end
     if operation and not ok then operation:info() end -- it may still take effect
     return ok

@@ -1,5 +1,5 @@
 --- Records measurements such as latencies, hop counts or messages delivered. Each call records one
---- sample. The module works with `splay run`, in a simulation and on a testbed.
+--- sample.
 ---
 --- ```lua
 --- local measure = require "splay.measure"
@@ -8,9 +8,9 @@
 --- ```
 ---
 --- `splay run` and `splay sim` write the samples to `samples.csv` in the results folder, along with
---- each sample's time and instance. On a testbed, each sample becomes a line in the instance's log.
---- `splay experiment` uses the samples to compute the mean, the median and other metrics for every
---- run.
+--- each sample's time and instance. On a testbed, each sample becomes a line in the instance's log,
+--- and `splay lua` prints the same line. `splay experiment` uses the samples to compute the mean,
+--- the median and other metrics for every run.
 local core = require "splay.measure_core"
 
 ---@class splay.measure

@@ -347,7 +347,7 @@ function M.open(name, mode)
       stores(0, 0, 0)
       local handle = given and not disk_fault("read") and real_open(given, mode)
       if not handle then
-        if settings.missing then settings.missing(name) end
+        if settings.missing and not given then settings.missing(name) end
         local usual, similar
         if settings.sent then usual, similar = settings.sent(name) end
         if similar and not usual then failed = failed .. " (the job has " .. similar .. ")" end

@@ -69,12 +69,18 @@ local function make_methods(file_type)
   function File.write(file, ...)
     local number = numbers[file]
     if not number then return plain.write(file, ...) end
+    local length = 0
     for i = 1, select("#", ...) do
       local part = select(i, ...)
       local kind = type(part)
       if kind ~= "string" and kind ~= "number" then error(format(BAD_ARGUMENT, i, kind), 2) end
+      length = length + #(part .. "")
+    end
+    for i = 1, select("#", ...) do
+      local part = select(i, ...)
       local position = not filled[file] and plain.seek(file, "cur") or nil
-      local due, kept = core.write(number, part .. "", position)
+      local due, kept, fault_code = core.write(number, part .. "", position, i == 1 and length)
+      if not due then return nil, kept, fault_code end
       filled[file] = kept > 0 or nil
       if due > 0 then
         local ok, reason, code = pass_on(file, due)
@@ -93,6 +99,11 @@ local function make_methods(file_type)
         if moves then core.moved(numbers[file], name) end
       elseif unread[file] and name ~= "seek" then
         note_read(file)
+      end
+      if name == "read" or name == "lines" then
+        local ok, reason, code = core.fault(true)
+        if not ok and name == "lines" then error(reason, 2) end
+        if not ok then return nil, reason, code end
       end
       return method(file, ...)
     end
@@ -113,7 +124,8 @@ local function make_methods(file_type)
       core.sync(names[file])
       return true
     end
-    local ok, reason, code = write_out(file)
+    local ok, reason, code = core.fault(false)
+    if ok then ok, reason, code = write_out(file) end
     if not ok then return nil, reason, code end
     core.synced(numbers[file])
     return true
@@ -148,6 +160,8 @@ return function(io, replaced)
       return replaced.open(name, mode)
     end
     name, mode = name .. "", mode or "r"
+    local ok, fault, fault_code = core.fault(sub(mode, 1, 1) == "r")
+    if not ok then return nil, name .. ": " .. fault, fault_code end
     local path, reason, code = core.path(name, mode, true)
     if not path then return nil, reason, code end
     local file
@@ -171,6 +185,10 @@ return function(io, replaced)
   for _, name in pairs { "lines", "loadfile", "dofile" } do
     local call = replaced[name]
     M[name] = function(file, ...)
+      if name == "lines" then
+        local ok, reason = core.fault(true)
+        if not ok then error(reason, 2) end
+      end
       if type(file) == "string" then file = core.path(file, "r") or file end
       return call(file, ...)
     end

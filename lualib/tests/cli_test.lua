@@ -7,6 +7,12 @@ local describe, it, expect = test.describe, test.it, test.expect
 describe("parameters", function()
   local defaults = { period = 1, name = "ring", stay = false, jump = true }
 
+  it("can't be read under a wrong name", function()
+    local p = cli.parameters(defaults, {})
+    expect(function() return p.perod end).errors("did you mean `period`")
+    expect(p.stay).is_false()
+  end)
+
   it("are the defaults when nothing is said", function()
     local p = cli.parameters(defaults, {})
     expect(p).same(defaults)

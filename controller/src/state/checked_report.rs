@@ -193,10 +193,15 @@ impl Check {
         if messages.len() < before {
             self.0.get_or_insert_with(|| "a report has a kind of messages that is no name".to_owned());
         }
-        for MessageCounts { sent, received, bytes, dropped, on_links: _ } in messages.values_mut() {
-            for (name, value) in
-                [("sent", sent), ("received", received), ("bytes", bytes), ("dropped", dropped)]
-            {
+        for MessageCounts { sent, received, bytes, dropped, unhandled, on_links: _ } in messages.values_mut()
+        {
+            for (name, value) in [
+                ("sent", sent),
+                ("received", received),
+                ("bytes", bytes),
+                ("dropped", dropped),
+                ("unhandled", unhandled),
+            ] {
                 self.number(name, value);
             }
         }

@@ -18,10 +18,10 @@ use splay_model::message_kind::CountsByKind;
 use splay_model::view::View;
 use splay_protocol::job_reports::ReportKind;
 use splay_protocol::log_lines::LineKind;
-use splay_protocol::sample_line::SampleLine;
 use splay_protocol::session::{Ending, UsageTotals};
 use splay_runtime::host::{
     FileNote, FileNotes, INSTANCE_CONTINUES, OutputStream, ProgramSeed, Report, ResourceUsage, Sample,
+    SampleLine,
 };
 
 use super::WriterMessage;
@@ -350,8 +350,8 @@ impl ReportWriter {
             Report::Departure { instance, at, departure } => {
                 self.add_departure(micros(at), instance, *departure)
             }
-            Report::Seeded { instance, at, seed: ProgramSeed { bits, is_from_clock } } => {
-                self.add_report(micros(at), instance, ReportKind::Seeded { bits, is_from_clock });
+            Report::Seeded { instance, at, seed: ProgramSeed { bits } } => {
+                self.add_report(micros(at), instance, ReportKind::Seeded { bits });
             }
             Report::Limit { instance, at, limit, allowed, reached } => {
                 let at = micros(at);

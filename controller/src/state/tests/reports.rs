@@ -218,7 +218,8 @@ fn event() -> impl Strategy<Value = Event> {
                     wire_bytes: Some(b),
                 };
                 let ending = Ending::Error;
-                let counts = MessageCounts { sent: a, received: b, bytes: c, dropped: d, on_links: 0 };
+                let counts =
+                    MessageCounts { sent: a, received: b, bytes: c, dropped: d, ..Default::default() };
                 let messages = [(detail.clone(), counts), ("push".to_owned(), counts)].into();
                 Event::Ended(InstanceEnded {
                     job,

@@ -394,11 +394,11 @@ fn a_deadline_that_only_the_source_meets_keeps_a_hunt_from_passing() {
 }
 
 #[test]
-fn a_hunt_refuses_tolerated_faults_that_would_have_no_effect() {
+fn a_hunt_tries_tolerated_disk_faults() {
     for kind in ["wipe", "disk"] {
         let workspace = Workspace::with(&format!("{HEAD} check.tolerates '{kind}' check.reachable 'it' ()"));
         let hunt = |options| splay(&workspace, &format!("hunt app.lua -n2 -j1 --count=2 {options}"));
-        assert!(hunt("").ended(2).err.contains("add --sandbox"));
+        hunt("").ended(0);
         hunt("--sandbox").ended(0);
         assert!(hunt("--kinds=loss").ended(0).err.contains(&format!("not tried: {kind}")));
     }

@@ -241,33 +241,34 @@ fn branches_of_an_exploration_read_a_file_independently() {
 }
 
 #[test]
-fn a_journal_warns_of_the_records_of_others() {
+fn a_journal_belongs_to_one_instance_of_one_run() {
     let workspace = Workspace::with(
-        r#"local log = require("splay.journal").open(arg[1] or "own" .. job.position)
-        log:append(job.position)"#,
+        r#"local log, records = assert(require("splay.journal").open(arg[1]))
+        log:append(1)
+        if job then print(#records) end
+        if arg[2] then os.remove(arg[1]) end
+        if job then require("splay.events").run(function() require("splay.events").sleep(0.3) end) end"#,
     );
-    let said = |words: &[&str]| Outcome::of(workspace.splay(words)).ended(0).err;
-    let simulation = ["sim", "app.lua", "-n3", "--", "state"];
-    for quiet in [
-        said(&simulation),
-        workspace.run(3, &[]).ended(0).err,
-        workspace.run(3, &["--sandbox", "--", "state"]).ended(0).err,
-    ] {
-        assert!(!quiet.contains("journal"), "{quiet}");
+    let restart = ["--faults", "at 0.2s restart {1}", "--", "state"];
+    for _ in 0..2 {
+        let mut lines = lines(&workspace, "sim", &[&["-n2"], &restart[..]].concat());
+        lines.extend(workspace.run(2, &restart).ended(0).lines().into_iter().map(str::to_owned));
+        assert_eq!(lines, ["0", "0", "1"].repeat(2));
     }
-    let shared = workspace.run(2, &["--workers=2", "--", "state"]).ended(0).err;
-    assert!(shared.contains("share the journal `state`"), "{shared}");
-    let again = workspace.run(1, &["--", "state"]).ended(0).err;
-    assert!(again.contains("continues the journal `state` of an earlier run"), "{again}");
-    for (words, status) in [
-        (&simulation[..], 0),
-        (&["sim", "app.lua", "--", "state"], 0),
-        (&["hunt", "app.lua", "-n3", "--count=1", "--", "state"], 5),
+    assert_eq!(workspace.run(1, &[&restart[..], &["remove"]].concat()).ended(0).lines(), ["0", "0"]);
+    let kept = workspace.path().join("kept");
+    let absolute = ["--", kept.to_str().unwrap()];
+    assert_eq!([0; 2].map(|_| lines(&workspace, "run", &absolute)), [["0"], ["1"]]);
+    assert!(workspace.run(2, &absolute).ended(1).err.contains("is the journal of instance"));
+
+    workspace.lua(&["app.lua", "state"], "").ended(0);
+    for outcome in [
+        workspace.run(2, &["--", "state"]),
+        Outcome::of(workspace.splay(&["sim", "app.lua", "-n2", "--", "state"])),
     ] {
-        let warnings = Outcome::of(workspace.splay(words)).ended(status).err;
-        assert!(warnings.contains("begin with the journal `state`"), "{words:?}");
+        assert_eq!(outcome.lines(), ["1", "1"]);
+        assert!(outcome.err.contains("begin with the journal `state`"), "{outcome:#?}");
     }
-    assert!(!said(&["sim", "app.lua", "-n3", "--sandbox", "--", "state"]).contains("journal"));
 }
 
 #[test]

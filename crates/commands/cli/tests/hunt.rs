@@ -375,19 +375,6 @@ fn a_crash_during_a_slow_write_warns() {
 }
 
 #[test]
-fn faults_of_disks_warn_without_the_sandbox() {
-    let workspace = Workspace::with("require('splay.check').reachable('start')()");
-    workspace.write("full", "at 0s full disk of {1}");
-    for command in ["sim app.lua --faults=full", "hunt app.lua --count=2 --kinds=wipe"] {
-        for sandbox in [None, Some("--sandbox")] {
-            let words: Vec<&str> = command.split(' ').chain(sandbox).collect();
-            let said = Outcome::of(workspace.splay(&words)).ended(0).err;
-            assert_eq!(said.contains("no effect without --sandbox"), sandbox.is_none(), "{words:?}: {said}");
-        }
-    }
-}
-
-#[test]
 fn shrinking_does_not_move_a_scripted_fault_to_a_spared_node() {
     let workspace = Workspace::with(
         "require 'splay.base' local check = require 'splay.check'

@@ -67,6 +67,7 @@ mod reference;
 mod released;
 mod released_runs;
 mod repl;
+mod right_or_refused;
 mod run;
 mod run_messages;
 mod safety;

@@ -137,16 +137,18 @@ fn a_program_from_a_pipe_still_runs() {
 }
 
 #[test]
-fn a_missing_remote_function_is_named_but_a_nil_variable_is_not() {
+fn a_missing_remote_function_is_named_but_a_variable_that_is_still_nil_is_not() {
     let program = |name: &str| {
         format!(
-            "{PRELUDE} leader = nil events.run(function() rpc.server(job.me) rpc.call(job.me, {{ {name} }}) os.exit() end)"
+            "{PRELUDE} leader = nil events.run(function()
+               rpc.server(job.me) for node = 1, 2 do rpc.call(job.me, {{ {name} }}) leader = node end os.exit()
+             end)"
         )
     };
     let stderr = |name: &str| splay(&Workspace::with(&program(name)), &["sim", "app.lua"]).ended(0).err;
     for call in ["'get_' .. 'total'", "'get_' .. 'total', 7"] {
         assert!(
-            stderr(call).contains("warning: a remote call to `get_total` found no global function"),
+            stderr(call).contains("warning: no call to `get_total` was ever answered by a function"),
             "{call}"
         );
     }

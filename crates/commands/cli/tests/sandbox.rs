@@ -58,3 +58,37 @@ fn a_job_gets_the_ports_that_it_asks_for() {
         }
     }
 }
+
+#[test]
+fn a_data_file_is_given_or_its_absence_fails_the_run() {
+    let workspace = Workspace::with(
+        "local file = io.open 'data/rate' print(file and file:read '*a')\n\
+         if not io.open 'state' then io.open('state', 'w'):close() end",
+    );
+    std::fs::create_dir(workspace.path().join("data")).unwrap();
+    workspace.write("data/rate", "3");
+    workspace.write("state", "of another run");
+    for engine in ["sim", "run"] {
+        let splay =
+            |more: &[&str]| Outcome::of(workspace.splay(&[&[engine, "app.lua", "--sandbox"], more].concat()));
+        assert!(splay(&[]).ended(16).err.contains("couldn't find `data/rate`"));
+        for given in ["--file=data", "--file=data/rate"] {
+            assert_eq!(splay(&[given]).ended(0).lines(), ["3"]);
+        }
+        splay(&["--file=absent"]).ended(3);
+    }
+}
+
+#[test]
+fn the_header_sets_the_limits() {
+    let workspace = Workspace::with(
+        "--[[\nBEGIN SPLAY RESOURCES RESERVATION\nmax_mem 100000000\nmax_files 1\nEND SPLAY RESOURCES RESERVATION\n]]\n\
+         print((pcall(string.rep, 'x', 25e6)), io.open('a', 'w') ~= nil, io.open('b', 'w') ~= nil)",
+    );
+    for engine in ["sim", "run"] {
+        for (option, line) in [("--seed=1", "true\ttrue\tfalse"), ("--memory=2MB", "false\ttrue\tfalse")] {
+            let outcome = Outcome::of(workspace.splay(&[engine, "app.lua", "--sandbox", option])).ended(0);
+            assert_eq!(outcome.lines(), [line], "{engine} {option}");
+        }
+    }
+}

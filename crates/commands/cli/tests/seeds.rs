@@ -19,7 +19,13 @@ fn each_seed_and_instance_has_a_stream_of_its_own() {
     for engine in ["sim", "run"] {
         assert_eq!(streams("", engine), 16);
         assert_eq!(streams("math.randomseed(job.position * os.time())", engine), 16);
-        assert_eq!(streams("math.randomseed(42)", engine), 4);
+        assert_eq!(streams("math.randomseed(os.time())", engine), 16);
+        assert_eq!(streams("os.time() math.randomseed(42)", engine), 4);
+    }
+    for seed in
+        ["os.clock()", "os.time() % 1000", "require('socket').gettime() * 1e4", "os.time() + job.me.port"]
+    {
+        assert_eq!(streams(&format!("math.randomseed({seed})"), "sim"), 16, "{seed}");
     }
 }
 

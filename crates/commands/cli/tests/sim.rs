@@ -100,7 +100,9 @@ fn several_instances_write_files_of_their_own() {
     let workspace = Workspace::with(program);
     Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "2"])).ended(0);
     assert_eq!(workspace.read("runs/app/latest/files/2/note"), "2");
-    assert!(!workspace.path().join("note").exists() && !workspace.path().join("state").exists());
+    assert_eq!(workspace.read("note"), "12");
+    assert!(!workspace.path().join("state").exists());
+    std::fs::remove_file(workspace.path().join("note")).unwrap();
     assert_eq!(workspace.read("table"), "of results");
     // A single instance uses the current folder.
     for _ in 0..2 {

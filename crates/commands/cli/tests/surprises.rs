@@ -223,12 +223,11 @@ fn a_hunt_says_the_same_about_rules_as_a_simulation() {
 
 #[test]
 #[ignore = "full tier: runs in real time"]
-fn a_job_without_a_results_folder_reports_rules_and_seeds() {
-    let workspace = program("math.randomseed(os.time()) print(math.random()) events.sleep(1) events.exit()");
+fn a_job_without_a_results_folder_reports_rules() {
+    let workspace = program("events.sleep(1) events.exit()");
     workspace.write("f.faults", "at 0.5s pause {2} for 0.1s\nat 30s crash {1}\n");
     let outcome = inside(&workspace, 1, "splay submit app.lua -n 8 --for 60 --wait --faults f.faults");
     says(&outcome, "`at 30s crash {1}`, but the run ended at");
-    says(&outcome, "calls `math.randomseed` after reading the clock");
     assert!(!outcome.err.contains("pause {2}`"), "{outcome:#?}");
 }
 
@@ -250,19 +249,17 @@ fn a_sweep_of_seeds_passes_on_their_warnings() {
     says(&outcome, "warning in 3 seeds: the script has `at 9s crash {1}`");
 }
 
-const SEEDINGS: [(&str, &[&str]); 10] = [
-    ("math.randomseed(os.clock()) print(math.random())", &["warning same_random_numbers"]),
-    ("math.randomseed(os.time() % 1000) print(math.random())", &["warning same_random_numbers"]),
-    (
-        "math.randomseed(tonumber(tostring(os.time()):reverse():sub(1, 6))) print(math.random())",
-        &["warning same_random_numbers"],
-    ),
+const SEEDINGS: [(&str, &[&str]); 11] = [
+    ("math.randomseed(os.clock()) print(math.random())", &[]),
+    ("math.randomseed(os.time() % 1000) print(math.random())", &[]),
+    ("math.randomseed(tonumber(tostring(os.time()):reverse():sub(1, 6))) print(math.random())", &[]),
     (
         "local events = require 'splay.events'
          events.run(function() os.time() events.sleep(1) math.randomseed(42) print(math.random()) end)",
         &["note same_random_numbers"],
     ),
-    ("math.randomseed(os.time()) print(math.random())", &["warning same_random_numbers"]),
+    ("math.randomseed(os.time()) print(math.random())", &[]),
+    ("os.time() os.clock() math.randomseed(42) print(math.random())", &["note same_random_numbers"]),
     ("math.randomseed(42) print(math.random())", &["note same_random_numbers", "4 instances"]),
     ("math.randomseed(os.time() * 1000 + job.position) print(math.random())", &[]),
     ("math.randomseed(42) math.random() math.randomseed(job.position) print(math.random())", &[]),
@@ -326,7 +323,7 @@ fn requests_that_the_latencies_leave_out() {
     let workspace = program(CLIENTS);
     let run = |mode| sim(&workspace, &["--for=10.1s", "--", mode]);
     run("succeed");
-    departs(&workspace, &["note unfinished_requests", "at least 3 requests in flight"]);
+    departs(&workspace, &[]);
     run("hang");
     departs(&workspace, &["warning unfinished_requests", "2 requests never finished"]);
     let outcome = run("fail");
@@ -391,7 +388,7 @@ events.sleep(1000)"#,
     );
     workspace.write("e.toml", "app = 'app.lua'\ninstances = 4\nseeds = '1-2'\nfor = '3s'\n");
     let outcome = experiment(&workspace, &["run", "e.toml"]).ended(0);
-    says(&outcome, "note in 2 runs: messages that could not be sent or had no handler: 8 rumour");
+    says(&outcome, "note in 2 runs: messages that had no handler: 8 rumour");
 }
 
 #[test]

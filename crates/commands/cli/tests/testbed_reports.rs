@@ -259,13 +259,13 @@ fn a_killed_splayd_is_a_flaw() {
 
 #[test]
 #[ignore = "full tier: runs in real time"]
-fn a_job_warns_about_layers_that_share_a_name_and_only_some_members() {
+fn a_job_fails_with_layers_that_share_a_name_and_only_some_members() {
     let workspace = program(
         "require('cyclon').start { members = job.position <= 2 and 'a' or { 2, 3, 4 } } events.exit()",
     );
     let script = "submit='splay submit app.lua --groups a=2,b=2'
-        $submit --wait; $submit --wait --results runs
-        id=$($submit --detach); splay logs $id -f; splay logs $id";
+        $submit --wait || test $? = 16; $submit --wait --results runs || test $? = 16
+        splay logs $($submit --detach) -f";
     let err = inside(&workspace, 2, script).ended(0).err;
-    assert_eq!(err.matches("different `members` but share node 2").count(), 4, "{err}");
+    assert_eq!(err.matches("different `members` but share node 2").count(), 3, "{err}");
 }

@@ -211,22 +211,6 @@ fn scripts_that_are_too_long_to_combine_are_refused() {
 }
 
 #[test]
-fn the_sandbox_says_that_it_ignores_the_limits_of_a_header() {
-    let workspace = Workspace::with(
-        "--[[\nBEGIN SPLAY RESOURCES RESERVATION\nmax_mem 2000000\nEND SPLAY RESOURCES RESERVATION\n]]",
-    );
-    for (line, warnings) in [
-        ("sim app.lua --sandbox", 1),
-        ("run app.lua --sandbox", 1),
-        ("sim app.lua --sandbox --memory 2MB", 0),
-        ("sim app.lua", 0),
-    ] {
-        let outcome = splay(&workspace, line, &[]).ended(0);
-        assert_eq!(outcome.err.matches("the header's `max_mem`").count(), warnings, "{line}: {outcome:?}");
-    }
-}
-
-#[test]
 fn an_unknown_key_of_an_experiment_points_to_arguments() {
     let workspace = Workspace::with(IDLE);
     for (line, expected) in [

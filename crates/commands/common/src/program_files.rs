@@ -4,7 +4,7 @@
 //! choose a module while it runs, every layer in its folder and every shipped one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 pub use splay_files::paths::folder_of;
 use splay_files::{code, snapshot, uses};
@@ -134,6 +134,27 @@ pub fn data_files_below(path: &Path) -> Result<Vec<PathBuf>, Failure> {
         files.extend(data_files_below(&entry)?);
     }
     Ok(files)
+}
+
+/// The path of a file in the job's folder.
+pub fn path_in_job(path: &Path, folder: &Path) -> Option<String> {
+    // The snapshot may have the only copy of the file, so its folders don't have to exist either.
+    let absolute = |path: &Path| {
+        let path = Path::new(".").join(path);
+        path.ancestors().find_map(|base| Some(base.canonicalize().ok()?.join(path.strip_prefix(base).ok()?)))
+    };
+    let within =
+        absolute(path).and_then(|path| path.strip_prefix(absolute(folder)?).ok().map(Path::to_owned));
+    let path = match within {
+        Some(path) => path,
+        None if path.is_absolute() || path.components().any(|part| part == Component::ParentDir) => {
+            PathBuf::from(path.file_name()?)
+        }
+        None => path.to_owned(),
+    };
+    let parts = path.components().filter(|part| *part != Component::CurDir);
+    let parts: Option<Vec<&str>> = parts.map(|part| part.as_os_str().to_str()).collect();
+    parts.map(|parts| parts.join("/"))
 }
 
 /// Reads one of the user's data files, in the version that the command's runs get.

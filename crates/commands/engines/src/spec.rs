@@ -20,6 +20,7 @@ mod common;
 pub(crate) mod json;
 pub mod recorded_files;
 mod request;
+pub mod sandbox;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -38,8 +39,6 @@ use splay_model::seed::Seed;
 use splay_report::RunDescription;
 use splay_reporters::instance_set::InstanceSet;
 use splay_reporters::views::MAX_VIEWS_WITHOUT_PLOT;
-use splay_reporters::warnings::warn_once;
-use splay_runtime::host::SandboxConfig;
 use splay_runtime::program::Program;
 use splay_viewer::{PageHead, Words, WordsError};
 
@@ -178,23 +177,24 @@ impl<E: Engine> RunSpec<E> {
         }
     }
 
-    /// Without `--ports`, gives the instances the ports that the program's header asks a testbed for. A recorded run keeps its own.
-    /// Warns about the header's limits, which `--sandbox` doesn't apply.
-    pub fn read_header(&mut self) {
+    /// Without `--ports` and `--memory`, gives the instances what the program's header asks a testbed for. A recorded run keeps its own.
+    pub fn read_header(&mut self) -> Result<(), Failure> {
         // A pipe can be read only once, and a missing program is reported when it's loaded.
         if self.files.is_some() || !snapshot::locate(&self.common.app).is_file() {
-            return;
+            return Ok(());
         }
         let source = read_program(&self.common.app).unwrap_or_default();
         self.common.ports = self.common.ports.or(header::ports(&source));
-        for (key, name) in header::limits(&source) {
-            let is_replaced = name == "max_memory_bytes" && self.common.max_memory_bytes.is_some();
-            if self.common.sandbox && !is_replaced {
-                warn_once(&format!(
-                    "--sandbox applies a job's default limit, but a testbed would apply the header's `{key}`"
-                ));
+        if self.common.sandbox {
+            let limits = sandbox::limits_of(&self.common.app, &source)?;
+            self.common.max_memory_bytes.get_or_insert(limits.max_memory_bytes);
+            for path in &self.common.data_files {
+                snapshot::locate(path)
+                    .metadata()
+                    .map_err(|source| Failure::Read { path: path.clone(), source })?;
             }
         }
+        Ok(())
     }
 
     /// Number of instances without the twins.
@@ -264,6 +264,7 @@ impl<E: Engine> RunSpec<E> {
             .into_iter()
             .map(OsString::from)
             .chain(self.traces().into_iter().map(OsString::from))
+            .chain(self.common.data_files.iter().map(OsString::from))
             .chain(self.common.arguments.iter().map(OsString::from))
             .collect()
     }
@@ -324,10 +325,4 @@ pub fn viewer_words(program: &Path) -> Result<Option<Words>, Failure> {
         WordsError::Read { path, source } => Failure::Read { path, source },
         WordsError::Invalid { path, line, message } => Failure::Options { path, line, message },
     })
-}
-
-/// The sandbox of an instance with the default limits of a testbed, and `ports` consecutive ports.
-pub fn sandbox(directory: PathBuf, first_port: u16, ports: u16) -> SandboxConfig {
-    let last_port = first_port.saturating_add(ports - 1);
-    SandboxConfig { ports: Some((first_port, last_port)), ..SandboxConfig::new(directory) }
 }

@@ -24,6 +24,7 @@ const MACHINE_KEYS: [&str; 2] = ["on", "network"];
 
 fn silent(mut task: SimTask, runs: PathBuf) -> SimTask {
     (task.results.runs, task.results.no_progress, task.output.quiet) = (runs, true, true);
+    task.results.is_of_experiment = true;
     task
 }
 
@@ -40,6 +41,7 @@ impl Launch {
             Task::Sim(task) => silent(*task, runs).arguments(),
             Task::Local(mut task) => {
                 (task.results.runs, task.results.no_progress, task.output.quiet) = (runs, true, true);
+                task.results.is_of_experiment = true;
                 task.arguments()
             }
             Task::Job(task) => JobTask { runs: Some(runs), ..*task }.arguments(),

@@ -71,7 +71,6 @@ impl Loaded {
         self.warn_of_other_machines(records, &mut all)?;
         all.extend(crate::departures::failed_requests(&self.experiment, records));
         all.extend(crate::departures::missed_messages(&self.experiment, records));
-        warn_of_late_warm_ups(records, &mut all);
         self.warn_of_divided_seconds(records, &mut all);
         warn_of_equal_samples(records, &mut all);
         warn_of_idle_factors(records, &mut all);
@@ -250,19 +249,6 @@ fn warn_of_idle_factors(records: &[RunRecord], warnings: &mut Vec<String>) {
         if pairs.peek().is_some() && pairs.all(|pair| pair[0] == pair[1]) {
             warnings.push(format!("note: `{factor}` has no effect on any metric; does the program use it?"));
         }
-    }
-}
-
-/// Warns of instances that warm up while others measure.
-fn warn_of_late_warm_ups(records: &[RunRecord], warnings: &mut Vec<String>) {
-    let count = format!("{}.count", splay_reporters::measures::WARMING_UP);
-    if records
-        .iter()
-        .flat_map(|record| &record.figures)
-        .any(|(name, value)| name.ends_with(&count) && *value > 0.0)
-    {
-        warnings.push(            "warning: an instance that starts late or again has its own `warm_up` of splay.load, whose requests count in `throughput` \
-             but not in `latency` and `failed`; to count all, set `warm_up` in the experiment's file instead".to_owned());
     }
 }
 

@@ -70,6 +70,8 @@ pub enum DepartureKind {
     /// Requests that a measure of latencies leaves out.
     FailedRequests,
     UnfinishedRequests,
+    /// No call to some remote function was ever answered, or found the function.
+    UnansweredCalls,
     /// Messages couldn't be sent, were abandoned, or had no handler.
     DroppedMessages,
     /// Samples, reports or files didn't arrive.

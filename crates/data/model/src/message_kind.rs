@@ -90,9 +90,16 @@ pub struct MessageCounts {
     pub bytes: u64,
     /// Messages that could not be sent, or that arrived without a handler. Losses in the network do not count.
     pub dropped: u64,
+    /// The dropped ones that arrived without a handler.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub unhandled: u64,
     /// Sent messages that took a reliable link, where faults of one kind do not apply.
     #[serde(skip)]
     pub on_links: u64,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 /// Counters by the name of their kind.
@@ -104,6 +111,7 @@ impl std::ops::AddAssign for MessageCounts {
         self.received = self.received.saturating_add(other.received);
         self.bytes = self.bytes.saturating_add(other.bytes);
         self.dropped = self.dropped.saturating_add(other.dropped);
+        self.unhandled = self.unhandled.saturating_add(other.unhandled);
         self.on_links += other.on_links;
     }
 }

@@ -54,7 +54,11 @@ pub enum ReportKind {
     Note { departure: Departure },
     /// An instance has drawn random numbers after a call to `math.randomseed`. `bits` are those of its last
     /// argument.
-    Seeded { bits: u64, is_from_clock: bool },
+    Seeded { bits: u64 },
+    /// What has become of a call to a remote function. `progress` has a word of `CallProgress` in the crate `report`.
+    Called { function: String, progress: String },
+    /// An argument such as `cyclon.c=20` is waiting for a layer to read it, or one has.
+    Setting { argument: String, is_read: bool },
     /// A check was violated.
     Violated { name: String, message: String },
     /// Some instance should reach this state of `check.reachable`.
@@ -172,7 +176,7 @@ impl ReportKind {
     /// Whether the states of the job's checks depend on it, or whether its measurements count.
     pub fn concerns_checks(&self) -> bool {
         use ReportKind::{
-            Check, Clock, Declared, Fault, Host, Layer, Lost, Operation, Outage, Reached, Seeded, Verdict,
+            Check, Clock, Declared, Fault, Host, Layer, Lost, Operation, Outage, Reached, Setting, Verdict,
             Violated, Warning,
         };
         matches!(
@@ -189,7 +193,7 @@ impl ReportKind {
                 | Outage { .. }
                 | Fault { .. }
                 | Layer { .. }
-                | Seeded { .. }
+                | Setting { .. }
                 | Warning { departure: Some(Departure { severity: Severity::Flaw, .. }), .. }
         )
     }

@@ -9,6 +9,5 @@ pub mod job_reports;
 pub mod join;
 pub mod log_lines;
 pub mod release;
-pub mod sample_line;
 pub mod session;
 pub mod submission;

@@ -153,6 +153,8 @@ pub enum StopCause {
     ResultsFailed,
     /// The memory of the machine is about to run out.
     OutOfMemory,
+    /// The nodes have been set up in ways that contradict each other.
+    Refused,
 }
 
 impl fmt::Display for StopCause {
@@ -164,6 +166,7 @@ impl fmt::Display for StopCause {
             StopCause::OutputClosed => "output closed",
             StopCause::ResultsFailed => "results cannot be written",
             StopCause::OutOfMemory => "out of memory",
+            StopCause::Refused => "refused",
         })
     }
 }

@@ -9,6 +9,7 @@ mod end_reason;
 pub mod event;
 pub mod evidence;
 mod report;
+pub mod sample_line;
 pub mod status;
 
 pub use description::{Engine, RunDescription};

@@ -60,16 +60,21 @@ pub struct Difference {
     pub element: Option<Vec<u8>>,
 }
 
-/// How far a remote call has got.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// What has become of a remote call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum CallProgress {
     Sent,
     /// It has ended without an answer.
     Failed,
     Answered,
+    /// Its receiver has nothing under that name.
+    Missing,
+    /// Its receiver has the function, or the value that the call reads.
+    Found,
 }
 
-/// How much of a run a check gets to see.
+/// How much of a run a check gets to see, and which parts of the program have had an effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CoverageReport {
     /// A condition of `check.always` or `check.eventually` has held in this instance, or it has met a `check.reachable`.
@@ -93,8 +98,10 @@ pub enum CoverageReport {
     Suspended { name: String },
     /// An instance has declared that condition again.
     Resumed { name: String },
-    /// A call has got further than this worker's earlier calls to the same function.
+    /// This has happened to a call of the function for the first time in this worker. The name is empty if the call has none.
     Called { function: String, progress: CallProgress },
+    /// A layer has started, so some node should read this argument, such as `cyclon.c=20`. Or one has read it.
+    Setting { argument: String, is_read: bool },
     /// `proof.judge` starts to shut the instances down, which ends all global conditions.
     ShuttingDown,
 }
@@ -230,8 +237,6 @@ pub struct Sample {
 pub struct ProgramSeed {
     /// The bits of the number.
     pub bits: u64,
-    /// The program had just read a clock, or the number was close to the time since 1970.
-    pub is_from_clock: bool,
 }
 
 /// Report of a worker to its host. Times are wall-clock (or virtual) time since 1970.

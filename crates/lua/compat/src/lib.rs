@@ -50,12 +50,6 @@ pub fn uses_field_of_module(source: &[u8], module: &str, field: &str) -> bool {
     }
 }
 
-/// Whether the code may assign to a variable of this name. A quick search that errs on the side of yes.
-pub fn may_assign(source: &[u8], name: &[u8]) -> bool {
-    let following = |at: usize| source[at + name.len()..].trim_ascii_start().first();
-    memmem::find_iter(source, name).any(|at| matches!(following(at), Some(b'=' | b',')))
-}
-
 /// Returns the source that LuaJIT compiles in place of `source`.
 pub fn prepare(source: &[u8]) -> Cow<'_, [u8]> {
     if source.first() == Some(&0x1b) {

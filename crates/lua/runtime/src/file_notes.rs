@@ -2,8 +2,11 @@
 //! machine, and only the user's machine can tell whether that matters.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use splay_files::snapshot;
+use splay_model::departure::{Cause, Departure};
 
 /// The names are outside of the instances' memory limits.
 const MAX_NOTES: usize = 4096;
@@ -19,7 +22,11 @@ pub enum FileNote {
 
 /// Notes with their names, each of them once.
 #[derive(Debug, Default)]
-pub struct FileNotes(Mutex<Notes>);
+pub struct FileNotes {
+    notes: Mutex<Notes>,
+    /// In a run on the user's machine, the folders in which the program would find files without the sandbox, or with `--file`.
+    local_folders: Vec<PathBuf>,
+}
 
 #[derive(Debug, Default)]
 struct Notes {
@@ -28,8 +35,12 @@ struct Notes {
 }
 
 impl FileNotes {
+    pub fn with_local_folders(local_folders: Vec<PathBuf>) -> FileNotes {
+        FileNotes { local_folders, ..FileNotes::default() }
+    }
+
     fn notes(&self) -> MutexGuard<'_, Notes> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn add(&self, note: FileNote, name: &[u8]) {
@@ -42,6 +53,30 @@ impl FileNotes {
                 notes.new.push(note);
             }
         }
+    }
+
+    /// The flaw of a local run whose instances have looked in vain for one of the user's files.
+    pub(crate) fn find_unsent(&self) -> Option<Departure> {
+        let notes = self.notes();
+        // A file that the program writes is its own state, even if another run has left one of that name here.
+        let written = notes.all.iter().filter(|(note, _)| matches!(note, FileNote::Written(_)));
+        let written: BTreeSet<&String> = written.map(|(_, name)| name).collect();
+        for (note, name) in &notes.all {
+            let is_relative = Path::new(name).is_relative() && !name.starts_with("results/");
+            if *note != FileNote::MissingFile || !is_relative || written.contains(name) {
+                continue;
+            }
+            let mut paths = self.local_folders.iter().map(|folder| folder.join(name));
+            if let Some(path) = paths.find(|path| snapshot::locate(path).is_file()) {
+                let text = format!(
+                    "the instances couldn't find `{}`; the sandbox has only the files that --file names (`file` in an \
+                     experiment), under their paths from the program's folder",
+                    path.strip_prefix(".").unwrap_or(&path).display()
+                );
+                return Some(Departure::flaw(Cause::Request, text));
+            }
+        }
+        None
     }
 
     /// Returns the notes since the last call.

@@ -11,6 +11,7 @@ use splay_drivers::disk_share::JobDisk;
 use splay_drivers::real::perimeter::Perimeter;
 use splay_model::Job;
 pub use splay_report::checks::{CheckKind, CheckStage, Deadline, word_of};
+pub use splay_report::sample_line::SampleLine;
 pub use splay_report::{
     CallStep, CheckReport, CoverageReport, Difference, EndReason, INSTANCE_CONTINUES, InstanceNumber,
     MessageCounts, NO_FAILURE, OutputStream, ProgramSeed, Report, ResourceUsage, Sample, SentTraffic,
@@ -144,7 +145,11 @@ pub struct NativeLibrary {
 impl SandboxConfig {
     /// Default limits of a testbed, with files in `directory` and any port.
     pub fn new(directory: PathBuf) -> SandboxConfig {
-        let limits = splay_model::Limits::default();
+        SandboxConfig::with_limits(directory, &splay_model::Limits::default())
+    }
+
+    /// The same with other limits, as far as an instance's own sandbox applies them.
+    pub fn with_limits(directory: PathBuf, limits: &splay_model::Limits) -> SandboxConfig {
         SandboxConfig {
             index_directory: None,
             file_notes: None,
@@ -158,7 +163,7 @@ impl SandboxConfig {
             max_sockets: limits.max_sockets,
             ports: None,
             blacklist: Vec::new(),
-            udp_drop_ratio: 0.0,
+            udp_drop_ratio: f64::from(limits.udp_drop_per_million) / 1e6,
             send_bytes_per_second: 0,
             receive_bytes_per_second: 0,
             cpu_permille: 0,
@@ -167,7 +172,7 @@ impl SandboxConfig {
             etcd: None,
             controller: None,
             perimeter: None,
-            traffic_threads: 0,
+            traffic_threads: limits.traffic_threads,
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use splay_drivers::disk::{FileUse, OwnFolder, SimulatedDisk};
+use splay_drivers::disk::{OwnFolder, ResultFile, SimulatedDisk, result_files};
 use splay_model::seed::{Purpose, Seed};
 
 /// A disk exists from its first use on.
@@ -39,20 +39,8 @@ impl InstanceDisks {
         self.disks.values().all(|(disk, _)| disk.stays_within(folder))
     }
 
-    /// Returns the results in the instances' own folders, each with its use: files that
-    /// one instance wrote and none read.
-    pub(crate) fn results(&self) -> Vec<(PathBuf, FileUse)> {
-        let mut users: BTreeMap<PathBuf, Vec<(PathBuf, FileUse)>> = BTreeMap::new();
-        for folder in self.disks.values().filter_map(|(disk, _)| disk.own_folder.as_ref()) {
-            for (path, file_use) in folder.uses() {
-                users.entry(path.clone()).or_default().push((folder.path_within(&path), file_use));
-            }
-        }
-        let single = users.into_values().filter_map(|mut users| users.pop().filter(|_| users.is_empty()));
-        let is_result = |(path, file_use): &(PathBuf, FileUse)| {
-            file_use.is_output() && file_use.name.is_relative() && path.is_file()
-        };
-        single.filter(is_result).collect()
+    pub(crate) fn results(&self) -> Vec<ResultFile> {
+        result_files(self.disks.values().map(|(disk, _)| &**disk))
     }
 
     /// Whether an instance's own folder contains a file that it has both read and written.

@@ -10,12 +10,11 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_drivers::disk::FileUse;
+use splay_drivers::disk::ResultFile;
 use splay_drivers::driver::Owner;
 use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioReport, Twin};
 use splay_model::seed::Purpose;
@@ -432,9 +431,9 @@ impl Simulation {
         }
     }
 
-    /// Returns files that one instance wrote to its own folder and none read, each with its use.
+    /// Returns the files that instances wrote to their own folders and none read.
     /// See [`SimulationConfig::own_folders`].
-    pub fn result_files(&self) -> Vec<(PathBuf, FileUse)> {
+    pub fn result_files(&self) -> Vec<ResultFile> {
         self.disks.borrow().results()
     }
 

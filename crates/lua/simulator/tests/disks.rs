@@ -205,6 +205,34 @@ fn no_file_returns_to_an_empty_disk() {
 }
 
 #[test]
+fn disk_faults_are_the_same_with_and_without_the_sandbox() {
+    let program = "
+        if os.time() % 100 > 0 then return print(io.open('a') ~= nil) end
+        local file = io.open('a', 'w+')
+        file:write 'old'
+        local function code(ok, _, code) return ok and 0 or code end
+        events.run(function()
+          events.sleep(2)
+          local appended = code(file:write 'more')
+          file:seek 'set'
+          local overwritten = code(file:write 'O')
+          file:seek 'set'
+          print(appended, overwritten, code(file:read(1)), code(file:sync()), code(io.open('b', 'w')))
+        end)";
+    for (fault, line) in [
+        ("full disk of {1}", "1: 28\t0\t0\t0\t0"),
+        ("read errors 100% of {1}", "1: 0\t0\t5\t0\t0"),
+        ("write errors 100% of {1}", "1: 5\t5\t0\t5\t5"),
+        ("restart {1}", "1: true"),
+        ("restart {1} without its files", "1: false"),
+    ] {
+        for sandbox in [false, true] {
+            assert_eq!(run(program, 1, &format!("at 1s {fault}"), 1, sandbox), [line], "{fault}, {sandbox}");
+        }
+    }
+}
+
+#[test]
 fn a_journal_keeps_the_records_that_it_has_returned() {
     let program = "
         local log, records = require('splay.journal').open('log')

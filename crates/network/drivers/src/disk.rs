@@ -13,6 +13,7 @@ mod buffer;
 mod losses;
 mod names;
 mod own_folder;
+mod results;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -26,6 +27,8 @@ use buffer::{BUFFER_BYTES, WriteBuffer};
 pub use losses::{FileLoss, LostChange};
 use names::{LostNames, NameHolder, UnsyncedNames};
 pub use own_folder::{Access, FileUse, OwnFolder};
+use results::RowLog;
+pub use results::{ResultFile, result_files};
 
 /// Writes to a file that a power failure can undo. Of more, the oldest are durable: an operating system also
 /// writes them after a while.
@@ -67,6 +70,7 @@ struct FileLog {
     path: Option<PathBuf>,
     bytes: u64,
     unsynced: UnsyncedWrites,
+    rows: RowLog,
 }
 
 #[derive(Debug, Default)]
@@ -132,6 +136,7 @@ impl SimulatedDisk {
             log.unsynced = UnsyncedWrites::default();
         }
         log.bytes = metadata.len();
+        log.rows.truncate(log.bytes);
         let number = state.next_number;
         state.next_number += 1;
         let appends = access == Access::Append;
@@ -156,7 +161,19 @@ impl SimulatedDisk {
             open.buffer.restart(if has_block { open.at as usize % BUFFER_BYTES } else { 0 });
         }
         let due = open.buffer.write(bytes);
+        if self.own_folder.is_some() && bytes.ends_with(b"\n") {
+            let file = &mut state.files[open.file];
+            file.rows.add(if open.appends { file.bytes } else { open.at } + open.buffer.len() as u64);
+        }
         (due, open.buffer.len() - due)
+    }
+
+    /// Whether [buffering](SimulatedDisk::buffer) this many bytes would make an open file longer.
+    pub fn would_grow(&self, number: u64, length: usize, at: Option<u64>) -> bool {
+        let state = self.state.borrow();
+        let Some(open) = state.open.get(&number).filter(|_| length > 0) else { return false };
+        open.appends
+            || at.unwrap_or(open.at) + (open.buffer.len() + length) as u64 > state.files[open.file].bytes
     }
 
     /// Takes at most `count` bytes from the buffer of an open file. The caller writes them to the file.
@@ -172,8 +189,10 @@ impl SimulatedDisk {
 
     /// Notes a movement in an open file. Its buffer is empty.
     pub fn note_movement(&self, number: u64, movement: Movement) {
-        if let Some(open) = self.state.borrow_mut().open.get_mut(&number) {
+        let state = &mut *self.state.borrow_mut();
+        if let Some(open) = state.open.get_mut(&number) {
             open.movement = Some(movement);
+            state.files[open.file].rows.has_moved = true;
         }
     }
 
@@ -344,8 +363,11 @@ impl SimulatedDisk {
         losses
     }
 
-    /// Notes that all files are gone, so that no power failure restores one. No file is open.
-    pub fn forget_files(&self) {
+    /// Removes the instance's own files, so that no power failure restores one. No file is open.
+    pub fn wipe(&self) {
+        if let Some(folder) = &self.own_folder {
+            folder.wipe();
+        }
         let mut state = self.state.borrow_mut();
         state.files.clear();
         state.by_path.clear();
@@ -391,6 +413,7 @@ impl DiskState {
                 path: Some(path.to_owned()),
                 bytes: 0,
                 unsynced: UnsyncedWrites::default(),
+                rows: RowLog::default(),
             });
             self.files.len() - 1
         })

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use splay_history::{Phase, Tally};
-use splay_report::checks::{Check, CheckKind, CheckState, Gap, Role, Subject};
+use splay_model::departure::Departure;
+use splay_report::checks::{Check, CheckKind, CheckState, Checks, Gap, Role, Subject};
 use splay_report::evidence::Evidence;
 use splay_report::{CheckReport, CoverageReport, EndReason, InstanceNumber, ResourceUsage};
 
@@ -206,6 +207,7 @@ impl Coverage {
             CoverageReport::Called { function, progress } => {
                 self.participation.add_call(at, function, progress)
             }
+            CoverageReport::Setting { .. } => {}
             CoverageReport::ShuttingDown => self.shutdown = Some(at),
         }
     }
@@ -292,8 +294,17 @@ impl Coverage {
         Some((evidence, gap))
     }
 
+    /// The warnings about remote functions that never worked, except for one that is the gap of a check.
+    pub(crate) fn departures_of_calls(&self, checks: &Checks) -> Vec<Departure> {
+        let end = self.shutdown.unwrap_or(self.last_end);
+        let is_explained = checks.iter().any(|check| check.gap == Some(Gap::Unanswered));
+        let explained = self.participation.unanswered_functions(end).next().filter(|_| is_explained);
+        self.participation.departures(end, explained)
+    }
+
     fn unanswered_function(&self) -> Option<ExplainedGap> {
-        let function = self.participation.unanswered_function(self.shutdown.unwrap_or(self.last_end))?;
+        let function =
+            self.participation.unanswered_functions(self.shutdown.unwrap_or(self.last_end)).next()?;
         Some((Gap::Unanswered, format!("no call to `{function}` was ever answered")))
     }
 

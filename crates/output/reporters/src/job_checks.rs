@@ -12,7 +12,7 @@ use splay_protocol::api::{Job, JobState};
 use splay_protocol::job_reports::{JobReport, OperationStep, ReportKind};
 use splay_protocol::submission::Submission;
 use splay_report::checks::{CheckKind, CheckStage, Checks, Gap, from_word};
-use splay_report::{CheckReport, Session};
+use splay_report::{CheckReport, CoverageReport, Session};
 
 use crate::check_results::{CheckResults, DEFAULT_CHECK_TIME};
 use crate::conditions::Conditions;
@@ -37,6 +37,12 @@ pub fn check_report(what: ReportKind) -> Option<CheckReport> {
         ReportKind::Reached { name } => reachable(name, CheckStage::Exercised),
         ReportKind::Check { name, kind, stage } => {
             CheckReport::Stage { name, kind: from_word(kind)?, stage: from_word(stage)? }
+        }
+        ReportKind::Called { function, progress } => {
+            CheckReport::Coverage(CoverageReport::Called { function, progress: from_word(progress)? })
+        }
+        ReportKind::Setting { argument, is_read } => {
+            CheckReport::Coverage(CoverageReport::Setting { argument, is_read })
         }
         ReportKind::Verdict { wrong } => CheckReport::VerdictGiven { wrong },
         ReportKind::Operation { history, model, session, thread, number, step } => {

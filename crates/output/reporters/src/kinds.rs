@@ -29,16 +29,15 @@ impl MessageKinds {
         self.of_faults.extend(kind.filter(|kind| message_kind::is_valid(kind.as_bytes())).map(str::to_owned));
     }
 
-    /// Dropped messages, which are normal among nodes that fail or can't be reached, and faults that could
-    /// have no effect.
+    /// Messages without a handler, and faults that could have no effect.
     pub fn departures(&self) -> Vec<Departure> {
         let unused = |text| Departure::warning(Cause::Request, text).of_kind(DepartureKind::UnusedRule);
-        let dropped = self.counts.iter().filter(|(_, counts)| counts.dropped > 0);
+        let dropped = self.counts.iter().filter(|(_, counts)| counts.unhandled > 0);
         let dropped: Vec<String> =
-            dropped.map(|(kind, counts)| format!("{} {kind}", counts.dropped)).collect();
+            dropped.map(|(kind, counts)| format!("{} {kind}", counts.unhandled)).collect();
         let mut lines = Vec::new();
         if !dropped.is_empty() {
-            let text = format!("messages that could not be sent or had no handler: {}", dropped.join(", "));
+            let text = format!("messages that had no handler: {}", dropped.join(", "));
             lines.push(Departure::note(Cause::Program, text).of_kind(DepartureKind::DroppedMessages));
         }
         let is_sent = |name: &str| self.counts.keys().any(|kind| message_kind::selects(name, kind));

@@ -48,4 +48,9 @@ pub trait Reporter: Send {
 /// place among the terminal's buffered lines.
 pub trait Watcher: Send {
     fn watch(&mut self, event: &Event) -> Vec<Departure>;
+
+    /// The departures that only the end of a successful run shows.
+    fn conclude(&self) -> Vec<Departure> {
+        Vec::new()
+    }
 }

@@ -128,23 +128,14 @@ impl Requests {
                 departures.push(failed(&latency, failures, failures + measures.count(&latency)));
             }
             let overdue = count_hung(&Vec::from_iter(instances.values().flatten()), slack);
-            let mut in_flight = 0;
-            for client in instances.values().filter_map(|lives| lives.last()) {
-                in_flight += client.pending.last().map_or(0, |last| client.unfinished(*last, slack));
-            }
-            let departure = if overdue > 0 {
+            if overdue > 0 {
                 let text = format!(
                     "at least {} never finished, after waiting longer than nearly all that did",
                     counted(overdue, "request")
                 );
-                Departure::warning(Cause::Program, text)
-            } else if in_flight > 0 {
-                let text = format!("the run ended with at least {} in flight", counted(in_flight, "request"));
-                Departure::note(Cause::Program, text)
-            } else {
-                continue;
-            };
-            departures.push(departure.although(asked(&latency)).of_kind(DepartureKind::UnfinishedRequests));
+                let departure = Departure::warning(Cause::Program, text).although(asked(&latency));
+                departures.push(departure.of_kind(DepartureKind::UnfinishedRequests));
+            }
         }
         departures
     }

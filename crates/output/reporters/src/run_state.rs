@@ -238,7 +238,12 @@ impl RunState {
         } else if known == 0
             && !matches!(
                 self.cause,
-                Some(StopCause::Interrupted | StopCause::OutputClosed | StopCause::OutOfMemory)
+                Some(
+                    StopCause::Interrupted
+                        | StopCause::OutputClosed
+                        | StopCause::OutOfMemory
+                        | StopCause::Refused
+                )
             )
         {
             self.check_results.conclude(self.latest, check_time);
@@ -285,6 +290,10 @@ impl RunState {
         let slack = if self.is_simulated { requests::SIMULATED_SLACK } else { requests::REAL_SLACK };
         let mut departures = self.requests.departures(&self.measures, slack);
         departures.extend(self.seeds.departure());
+        // An error or a violation explains why the calls came to nothing.
+        if self.failed == 0 && self.thread_errors == 0 && !self.check_results.has_failed() {
+            departures.extend(self.check_results.coverage.departures_of_calls(&self.checks()));
+        }
         departures
     }
 

@@ -1,9 +1,8 @@
 //! Notices when many instances draw the same random numbers, because they have passed the same value to
 //! `math.randomseed`. Pure.
 //!
-//! Nodes that "randomly" choose the same peers or timeouts make a protocol look much worse than it is. A
-//! constant is usually deliberate, as when every node generates the same data. A seed from the clock is meant
-//! to differ, and doesn't.
+//! That is usually deliberate, as when every node generates the same data. But nodes that "randomly" choose the same peers or
+//! timeouts make a protocol look much worse than it is.
 
 use std::collections::BTreeMap;
 
@@ -25,21 +24,14 @@ impl ProgramSeeds {
             *users.entry(seed.bits).or_default() += 1;
         }
         let shared: Vec<&ProgramSeed> = self.0.values().filter(|seed| users[&seed.bits] > 1).collect();
-        // Seeds such as `os.time() + job.position` can coincide for a few nodes that start at different
-        // times.
+        // Computed seeds can coincide for a few nodes.
         if shared.is_empty() || 2 * shared.len() < self.0.len() {
             return None;
         }
-        let happened = format!("{} instances draw the same random numbers as others", shared.len());
-        let departure = if shared.iter().any(|seed| seed.is_from_clock) {
-            let advice = "remove the call, because each instance already has its own random seed";
-            let reason = "the program calls `math.randomseed` after reading the clock";
-            Departure::warning(Cause::Program, format!("{reason}, so {happened}; {advice}"))
-                .although("instances should be independent")
-        } else {
-            Departure::note(Cause::Program, format!("with equal seeds, {happened}"))
-                .although("the program calls `math.randomseed`")
-        };
+        let happened =
+            format!("with equal seeds, {} instances draw the same random numbers as others", shared.len());
+        let departure =
+            Departure::note(Cause::Program, happened).although("the program calls `math.randomseed`");
         Some(departure.of_kind(DepartureKind::SameRandomNumbers))
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use jiff::Timestamp;
-use splay_model::departure::Departure;
+use splay_model::departure::{Departure, Severity};
 use splay_report::event::{Event, EventKind, StopCause};
 use splay_report::{EndReason, Engine, ResourceUsage, RunDescription};
 
@@ -119,6 +119,9 @@ impl RunSink {
         }
         for index in 0..self.watchers.len() {
             for departure in self.watchers[index].watch(event) {
+                if departure.severity == Severity::Flaw {
+                    self.wanted_stop.get_or_insert(StopCause::Refused);
+                }
                 self.depart(departure);
             }
         }
@@ -134,7 +137,7 @@ impl RunSink {
         self.publish(&Event { at: self.state.latest(), what });
     }
 
-    /// Why the engine has to stop its instances: a check is violated, or the run's output or results would be lost.
+    /// Why the engine has to stop its instances: a check is violated, a watcher has found a flaw, or the run's output or results would be lost.
     pub fn wanted_stop(&self) -> Option<StopCause> {
         self.wanted_stop
     }
@@ -203,6 +206,9 @@ impl RunSink {
         {
             departures.extend(audit.conclude(self.state.latest()));
         }
+        if self.state.status() == 0 {
+            departures.extend(self.watchers.iter().flat_map(|watcher| watcher.conclude()));
+        }
         for departure in departures {
             self.depart(departure);
         }
@@ -255,7 +261,7 @@ mod tests {
 
     #[test]
     fn only_a_flaw_changes_the_exit_status() {
-        use splay_model::departure::{Cause, Severity};
+        use splay_model::departure::Cause;
         for (severity, status) in [(Severity::Note, 0), (Severity::Warning, 0), (Severity::Flaw, 16)] {
             let mut sink = sink_with(EventKind::Started { instance: 1 });
             sink.depart(Departure::new(severity, Cause::Machine, "it stalled"));

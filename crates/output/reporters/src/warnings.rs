@@ -97,8 +97,7 @@ pub fn of_command() -> Departures {
     OF_COMMAND.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
-/// Whether a command with many runs prints a departure of theirs. The other notes say how files were read, or
-/// that a run ended with requests in flight, which is true of nearly all runs.
+/// Whether a command with many runs prints a departure of theirs. The other notes say how files were read.
 pub fn is_prominent(departure: &Departure) -> bool {
     departure.severity > Severity::Note
         || matches!(

@@ -1,7 +1,7 @@
 //! Converts what instances report about their checks.
 
 use splay_protocol::job_reports::ReportKind;
-use splay_runtime::host::{CheckKind, CheckReport, CheckStage, word_of};
+use splay_runtime::host::{CheckKind, CheckReport, CheckStage, CoverageReport, word_of};
 
 use super::{ReportWriter, shortened};
 
@@ -55,6 +55,21 @@ impl ReportWriter {
                     at_us,
                     position,
                     ReportKind::Verdict { wrong: wrong.as_deref().map(shortened) },
+                );
+            }
+            // Each worker reports these once.
+            CheckReport::Coverage(CoverageReport::Called { function, progress }) => {
+                self.add_report(
+                    at_us,
+                    position,
+                    ReportKind::Called { function, progress: word_of(progress) },
+                );
+            }
+            CheckReport::Coverage(CoverageReport::Setting { argument, is_read }) => {
+                self.add_report(
+                    at_us,
+                    position,
+                    ReportKind::Setting { argument: shortened(&argument), is_read },
                 );
             }
             _ => {}

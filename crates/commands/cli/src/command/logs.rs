@@ -13,7 +13,7 @@ use splay_common::interrupt;
 use splay_protocol::api::LogLine;
 use splay_reporters::instance_set::InstanceSet;
 
-use crate::testbed::checks::{self, warn_of_overlaps};
+use crate::testbed::checks;
 use crate::testbed::client::{Client, path_segment, retry};
 use crate::testbed::follow::{self, JobUpdate};
 use crate::testbed::lines::LineFormat;
@@ -154,12 +154,8 @@ pub fn execute(args: LogsArgs) -> Result<ExitCode, Failure> {
             }
         }
         out.flush()?;
-        // The reports can be as large as the log, so a request for a few lines doesn't fetch them.
-        if query.is_empty() {
-            warn_of_overlaps(&client, &job);
-            if job.summary.state.is_final() {
-                fetched::confirm(&client, &args.id, fetched::LOG);
-            }
+        if query.is_empty() && job.summary.state.is_final() {
+            fetched::confirm(&client, &args.id, fetched::LOG);
         }
         Ok(ExitCode::SUCCESS)
     }
@@ -196,9 +192,13 @@ fn follow(
                 if args.query().is_empty() && args.tail.is_none() {
                     fetched::confirm(&client, &args.id, fetched::LOG);
                 }
-                let (checks, _) = retry(|| checks::fetch(&client, &fetch_job(&client, &args.id)?, None))?;
+                let (checks, conditions) =
+                    retry(|| checks::fetch(&client, &fetch_job(&client, &args.id)?, None))?;
                 for line in checks.lines() {
                     print_status(&line);
+                }
+                for flaw in conditions.flaws {
+                    print_status(&format!("warning: {flaw}"));
                 }
                 return Ok(ExitCode::SUCCESS);
             }

@@ -151,6 +151,7 @@ impl Local {
                 Seed::new(0),
             )?,
             scenario: None,
+            journal_folders: None,
             trace_calls: false,
             keep: true,
             traffic: None,

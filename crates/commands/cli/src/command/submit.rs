@@ -182,7 +182,7 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
         submit: &submit,
         spec: &request.spec,
         scenario: &request.scenario,
-        results: &ResultsArgs { runs, no_progress },
+        results: &ResultsArgs { runs, no_progress, is_of_experiment: args.task.is_some() },
         output: &OutputArgs { quiet, ..OutputArgs::default() },
         interrupt: &Interrupt::listen(|| std::thread::sleep(KILL_TIME))?,
         kill_on_exit,

@@ -2,12 +2,12 @@
 //! user names.
 
 use std::collections::BTreeMap;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use splay_common::failure::Failure;
-use splay_common::program_files::{ProgramFiles, data_files_below};
+use splay_common::program_files::{ProgramFiles, data_files_below, path_in_job};
 use splay_files::{code, snapshot, uses};
 use splay_model::quantity::size_text;
 use splay_protocol::api::SubmitFile;
@@ -82,27 +82,6 @@ fn add(path: &Path, folder: &Path, found: &mut BTreeMap<String, Vec<u8>>) -> Res
             Ok(())
         }
     }
-}
-
-/// The path of a file in the job's folder.
-fn path_in_job(path: &Path, folder: &Path) -> Option<String> {
-    // The snapshot may have the only copy of the file, so its folders don't have to exist either.
-    let absolute = |path: &Path| {
-        let path = Path::new(".").join(path);
-        path.ancestors().find_map(|base| Some(base.canonicalize().ok()?.join(path.strip_prefix(base).ok()?)))
-    };
-    let within =
-        absolute(path).and_then(|path| path.strip_prefix(absolute(folder)?).ok().map(Path::to_owned));
-    let path = match within {
-        Some(path) => path,
-        None if path.is_absolute() || path.components().any(|part| part == Component::ParentDir) => {
-            PathBuf::from(path.file_name()?)
-        }
-        None => path.to_owned(),
-    };
-    let parts = path.components().filter(|part| *part != Component::CurDir);
-    let parts: Option<Vec<&str>> = parts.map(|part| part.as_os_str().to_str()).collect();
-    parts.map(|parts| parts.join("/"))
 }
 
 #[cfg(test)]

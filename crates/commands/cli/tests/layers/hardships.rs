@@ -421,12 +421,12 @@ fn the_islands_of_a_rare_gossipsub_topic_merge() {
 }
 
 #[test]
-fn layers_that_share_a_name_and_only_some_members_get_a_warning() {
+fn layers_that_share_a_name_and_only_some_members_are_refused() {
     let workspace = Workspace::with(
         "require('cyclon').start { members = job.position <= 3 and { 1, 2, 3 } or { tonumber(arg[1]), 4, 5, 6 } }
          require('splay.events').run()",
     );
-    says(&workspace, "sim app.lua -n 6 --for 1s -- 3", 0, "different `members` but share node 3");
+    says(&workspace, "sim app.lua -n 6 --for 1s -- 3", 16, "different `members` but share node 3");
     let outcome = splay(&workspace, "sim app.lua -n 7 --for 1s -- 7").ended(0);
     assert!(!outcome.err.contains("warning"), "{outcome:#?}");
 }

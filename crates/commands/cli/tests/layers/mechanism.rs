@@ -69,7 +69,7 @@ fn a_fault_selects_a_layer_or_one_of_its_kinds() {
 #[test]
 fn parameters_reach_their_layer_or_are_refused() {
     let workspace = with_echo(TWO_LAYERS);
-    assert!(sim(&workspace, &["--", "echo.word=c", "cyclon.c=3"]).ended(0).out.contains("c! c!;"));
+    assert!(sim(&workspace, &["--", "echo.word=c"]).ended(0).out.contains("c! c!;"));
     for (word, message) in
         [("echo.wort=c", "did you mean `echo.word`?"), ("eco.word=c", "unknown parameter `eco.word`")]
     {

@@ -151,18 +151,13 @@ fn a_workload_ends_only_by_its_program() {
         ));
         workspace.write("faults", faults);
         workspace.write("e.toml", "app = 'app.lua'\ninstances = 3\nfor = '11s'\nfaults = 'faults'");
-        let warns =
-            splay(&workspace, "experiment run e.toml", &[]).ended(0).err.contains("its own `warm_up`");
+        splay(&workspace, "experiment run e.toml", &[]).ended(0);
         let table = workspace.read("runs/experiments/e/runs.csv");
         let values = ["throughput", "throughput.count", "latency"].map(|name| number(&rows(&table)[0], name));
         assert_eq!(values[..2], [throughput, seconds], "{before}{after} {faults}");
         assert!((values[2] - 0.125).abs() < 1e-5, "{faults}: {values:?}");
         assert!(!table.contains("load_active"), "{table}");
-        assert_eq!(
-            [warns, table.contains("warming_up")],
-            [!before.is_empty(); 2],
-            "{before}{after} {faults}"
-        );
+        assert!(!table.contains("warming_up"), "{before}{after} {faults}");
     }
 }
 
@@ -189,7 +184,7 @@ fn messages_in_the_queue_of_a_crashed_sender_are_no_traffic() {
     assert!((of_kind - of_sockets).abs() < 10_000.0, "{of_kind} of {of_sockets}");
 }
 
-/// Each client has eight requests a second. One restarts and warms up again, and the other is down for the last four of eight seconds.
+/// Each client has eight requests a second. One restarts, and the other is down for the last four of eight seconds.
 #[test]
 fn throughputs_add_up_under_crashes() {
     let load = "require('splay.load').closed { clients = 1, warm_up = 2, request = function() events.sleep(0.125) end }";

@@ -9,6 +9,9 @@
 //! --]]
 //! ```
 
+use splay_model::Limits;
+use splay_model::quantity::{size, size_limit};
+
 /// Programs use both spellings.
 const NAMES: [&str; 2] = ["SPLAY RESSOURCES RESERVATION", "SPLAY RESOURCES RESERVATION"];
 
@@ -78,19 +81,42 @@ pub fn entries(source: &[u8]) -> Result<Vec<Entry<'_>>, (usize, String)> {
     }
 }
 
-/// The number of ports that a header asks for. Only a submission reports mistakes in it, because other commands have always
-/// treated it as a comment.
+/// The number of ports that a header asks for. Only a submission reports a mistake in that number.
 pub fn ports(source: &[u8]) -> Option<u16> {
     let entries = entries(source).ok()?;
     let last = entries.iter().rfind(|entry| ["ports", "network_nb_ports"].contains(&entry.key))?;
     last.value.parse().ok().filter(|&ports| ports > 1)
 }
 
-/// The keys with which a header limits an instance's resources, each as it's written and under today's name.
-pub fn limits(source: &[u8]) -> Vec<(&str, &'static str)> {
-    let limits = || OLD_KEYS.iter().filter(|(_, name)| name.starts_with("max_"));
-    let named = |key| limits().find(|(old, name)| [*old, *name].contains(&key)).map(|(_, name)| (key, *name));
-    entries(source).unwrap_or_default().iter().filter_map(|entry| named(entry.key)).collect()
+/// A job's default limits, and those of the header that a local sandbox can apply. An error comes with its line.
+pub fn limits(source: &[u8]) -> Result<Limits, (usize, String)> {
+    let mut limits = Limits::default();
+    for Entry { line, key, value } in entries(source)? {
+        let name = OLD_KEYS.iter().find(|(old, _)| *old == key).map_or(key, |(_, name)| name);
+        set_limit(&mut limits, name, value).map_err(|problem| (line, format!("`{key}`: {problem}")))?;
+    }
+    Ok(limits)
+}
+
+fn set_limit(limits: &mut Limits, name: &str, value: &str) -> Result<(), String> {
+    let whole = || value.parse::<u32>().map_err(|_| format!("`{value}` is not a whole number"));
+    match name {
+        "max_memory_bytes" => limits.max_memory_bytes = size(value)?,
+        "max_disk_bytes" => limits.max_disk_bytes = size_limit(value)?,
+        "max_send_bytes" => limits.max_send_bytes = size_limit(value)?,
+        "max_receive_bytes" => limits.max_receive_bytes = size_limit(value)?,
+        "max_files" => limits.max_files = whole()?,
+        "max_file_descriptors" => limits.max_file_descriptors = whole()?,
+        "max_sockets" => limits.max_sockets = whole()?,
+        "traffic_threads" => limits.traffic_threads = whole()?,
+        "udp_drop_per_million" => limits.udp_drop_per_million = whole()?,
+        "udp_drop_ratio" => {
+            let ratio = value.parse::<f64>().ok().filter(|ratio| (0.0..=1.0).contains(ratio));
+            limits.udp_drop_per_million = (ratio.ok_or("must be from 0 to 1")? * 1e6).round() as u32;
+        }
+        _ => {}
+    }
+    Ok(())
 }
 
 fn contains(line: &[u8], text: &str) -> bool {

@@ -17,6 +17,10 @@ pub struct ResultsArgs {
     /// Hide the progress line, which appears only if standard error is a terminal.
     #[arg(long, help_heading = "Output", hide_short_help = true)]
     pub no_progress: bool,
+    /// An experiment gives all its runs the same arguments, including the settings of protocols that only other levels run.
+    #[arg(skip)]
+    #[serde(default)]
+    pub is_of_experiment: bool,
 }
 
 /// Output of a run.

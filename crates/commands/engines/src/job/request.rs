@@ -140,6 +140,7 @@ pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Fail
         max_memory_bytes: Some(submission.limits.max_memory_bytes),
         plot: Vec::new(),
         sandbox: true,
+        data_files: task.files.clone(),
         ports: Some(submission.limits.ports).filter(|&ports| ports > 1),
         arguments: submission.arguments.clone(),
     };

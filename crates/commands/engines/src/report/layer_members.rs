@@ -1,4 +1,4 @@
-//! Warns when nodes disagree about the members of a layer. Layers find each other by name, so two that share a name and a node
+//! Refuses a run whose nodes disagree about the members of a layer. Layers find each other by name, so two that share a name and a node
 //! exchange messages, and their overlays merge.
 
 use std::collections::BTreeSet;
@@ -10,16 +10,16 @@ use splay_report::InstanceNumber;
 use splay_report::event::{Event, EventKind};
 use splay_reporters::reporter::Watcher;
 
-pub struct OverlapWarning {
+pub struct OverlapCheck {
     groups: Groups,
     instances: u32,
     seen: Vec<LayerSettings>,
-    warned: BTreeSet<String>,
+    refused: BTreeSet<String>,
 }
 
-impl OverlapWarning {
-    pub fn new(groups: Groups, instances: u32) -> OverlapWarning {
-        OverlapWarning { groups, instances, seen: Vec::new(), warned: BTreeSet::new() }
+impl OverlapCheck {
+    pub fn new(groups: Groups, instances: u32) -> OverlapCheck {
+        OverlapCheck { groups, instances, seen: Vec::new(), refused: BTreeSet::new() }
     }
 
     fn positions(&self, members: Option<&Setting>) -> BTreeSet<InstanceNumber> {
@@ -43,22 +43,22 @@ impl OverlapWarning {
         one.intersection(&other).next().copied().filter(|_| one != other)
     }
 
-    /// Returns a warning once for each name.
+    /// Returns a flaw once for each name.
     pub fn add(&mut self, layer: &LayerSettings) -> Option<Departure> {
         if !layer::record(&mut self.seen, layer) {
             return None;
         }
         let node = self.seen.iter().find_map(|other| self.disputed_node(layer, other))?;
         let text = format!(
-            "two layers named `{}` have different `members` but share node {node}, so their messages get mixed up; \
+            "two layers named `{}` have different `members` but share node {node}, so their messages would get mixed up; \
              give one of them another `name` on all of its members",
             layer.name
         );
-        self.warned.insert(layer.name.clone()).then(|| Departure::warning(Cause::Request, text))
+        self.refused.insert(layer.name.clone()).then(|| Departure::flaw(Cause::Request, text))
     }
 }
 
-impl Watcher for OverlapWarning {
+impl Watcher for OverlapCheck {
     fn watch(&mut self, event: &Event) -> Vec<Departure> {
         match &event.what {
             EventKind::Layer { layer } => Vec::from_iter(self.add(layer)),

@@ -3,6 +3,7 @@
 mod assumptions;
 pub mod draw;
 pub mod layer_members;
+pub mod layer_settings;
 pub mod loaded_program;
 pub(crate) mod places;
 pub(crate) mod profile;

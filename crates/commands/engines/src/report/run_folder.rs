@@ -14,7 +14,8 @@ use splay_simulator::simulation::nodes;
 use crate::input::churn::ExpandedChurn;
 use crate::input::run_args::{OutputArgs, ResultsArgs};
 use crate::report::assumptions::RestartWarning;
-use crate::report::layer_members::OverlapWarning;
+use crate::report::layer_members::OverlapCheck;
+use crate::report::layer_settings::UnreadSettings;
 use crate::report::loaded_program::ProgramRecorder;
 use crate::report::places::{named_sites, places_table};
 use crate::spec::{self, RunSpec};
@@ -74,7 +75,10 @@ impl RunFolder {
         let mut sink = RunSink::open(&run, style, self.started, &self.results)?;
         sink.add_first(ProgramRecorder::new(&spec.common.app, &self.results)?);
         sink.add_watcher(RestartWarning::new(run.groups.clone().with_sites(self.sites.clone())));
-        sink.add_watcher(OverlapWarning::new(run.groups.clone(), run.instances));
+        sink.add_watcher(OverlapCheck::new(run.groups.clone(), run.instances));
+        if !args.is_of_experiment {
+            sink.add_watcher(UnreadSettings::default());
+        }
         let nodes = match run.engine {
             Engine::Simulator if spec.stores_views() => nodes(run.instances, run.first_port),
             Engine::Local if spec.stores_views() => {

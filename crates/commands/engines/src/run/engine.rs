@@ -7,6 +7,7 @@ mod scenario_runner;
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -43,6 +44,8 @@ pub struct EngineConfig {
     pub traffic: Option<Arc<JobTraffic>>,
     /// `None`: anyone can reach the instances.
     pub boundary: Option<Boundary>,
+    /// Gets a folder for the journals of each instance; `None`: they need none.
+    pub journal_folders: Option<PathBuf>,
 }
 
 /// Configures an instance from its job and the number of its earlier starts.
@@ -87,6 +90,7 @@ impl Engine {
             let body = move |worker: NewWorker| {
                 let targets = config.scenario.as_ref().map(|run| run.targets.clone());
                 let mut worker = worker.report_to(reports_to(report_sink.clone(), targets));
+                worker.totals().journal_folders.replace(config.journal_folders.clone());
                 if config.trace_calls {
                     worker.trace_calls();
                 }

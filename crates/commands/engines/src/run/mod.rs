@@ -39,7 +39,8 @@ use crate::report::draw::draw;
 use crate::report::profile;
 use crate::report::run_folder::RunFolder;
 use crate::report::source_errors::ProgramSources;
-use crate::spec::{self as run_spec, Engine as _, RunSpec, sandbox};
+use crate::spec::sandbox::Sandboxes;
+use crate::spec::{self as run_spec, Engine as _, RunSpec};
 use attached::AttachedPrompts;
 use dispatcher::{Dispatcher, RunPlan};
 use engine::{Engine, EngineConfig, ScenarioRun};
@@ -108,6 +109,9 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
         trace_calls: task.trace.is_some(),
         traffic,
         boundary: (!spec.engine.real.public).then(Boundary::of_local_run),
+        journal_folders: std::path::absolute(results.folder().join("files"))
+            .ok()
+            .filter(|_| !spec.common.sandbox),
     };
     let configure = configuration(spec.clone(), program, results)?;
     watch_for_stalls()?;
@@ -247,18 +251,17 @@ fn configuration(
     program: Arc<Program>,
     results: &Results,
 ) -> Result<impl Fn(Job, u32) -> InstanceConfig + Send + Sync + 'static, Failure> {
-    let mut directories = Vec::new();
+    let (mut directories, mut sandboxes) = (Vec::new(), None);
     if spec.common.sandbox {
         directories = (1..=spec.instances).map(|n| results.sandbox(n)).collect::<Result<_, _>>()?;
+        sandboxes = Some(Sandboxes::new(&spec.common, &program)?);
     }
     Ok(move |job: Job, starts_before: u32| {
         let instance = job.position;
-        let mode = match directories.get(instance as usize - 1) {
-            Some(directory) => InstanceMode::Sandboxed(sandbox(
-                directory.clone(),
-                job.me().port,
-                spec.common.ports_per_instance(),
-            )),
+        let mode = match sandboxes.as_ref().zip(directories.get(instance as usize - 1)) {
+            Some((sandboxes, directory)) => {
+                InstanceMode::Sandboxed(sandboxes.of(directory.clone(), job.me().port))
+            }
             None => InstanceMode::Hosted,
         };
         InstanceConfig {

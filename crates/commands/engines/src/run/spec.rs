@@ -172,7 +172,7 @@ impl LocalSpec {
         let (nodes, groups) = divide(&self.common.groups, self.common.size, churn, u16::MAX.into())?;
         self.set_nodes(nodes, groups);
         if self.common.sandbox || is_remote {
-            self.read_header();
+            self.read_header()?;
         }
         self.common.fill_defaults();
         if self.common.churn.is_some() {

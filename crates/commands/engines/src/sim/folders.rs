@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Seek, SeekFrom};
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -13,7 +13,6 @@ use rustix::fs::{Mode, OFlags};
 use rustix::io::FdFlags;
 use splay_common::failure::Failure;
 use splay_common::temporary::TemporaryFolder;
-use splay_drivers::disk::FileUse;
 use splay_runtime::fork::descriptors::{link_of, open_descriptors, replace_descriptor};
 
 /// Lowest number of the descriptor. It is above those that are in use, so that all runs have the same one.
@@ -137,16 +136,6 @@ impl FilesSnapshot {
         }
         Ok(FilesSnapshot { parent: parent.to_owned(), open: self.open.clone() })
     }
-}
-
-/// Copies a result of an instance to the current folder. Appended bytes are appended in one write, because other runs may add to the
-/// same file.
-pub(super) fn copy_result(path: &Path, file_use: &FileUse) -> io::Result<()> {
-    let Some(start) = file_use.appends_after else { return fs::copy(path, &file_use.name).map(drop) };
-    let (mut own, mut added) = (File::open(path)?, Vec::new());
-    own.seek(SeekFrom::Start(start))?;
-    own.read_to_end(&mut added)?;
-    File::options().append(true).create(true).open(&file_use.name)?.write_all(&added)
 }
 
 fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {

@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use splay_common::failure::Failure;
 use splay_model::scenario::ScenarioConfig;
-use splay_model::script::Script;
 use splay_model::topology::Sites;
-use splay_reporters::warnings::warn;
 use splay_runtime::host::InstanceMode;
 use splay_runtime::program::Program;
 use splay_simulator::NetworkConfig;
@@ -20,19 +18,11 @@ use super::spec::{LuaStates, SimSpec};
 use crate::input::jit::Jit;
 use crate::input::scenario::Scenario;
 use crate::report::places::named_sites;
-use crate::spec::sandbox;
+use crate::spec::sandbox::Sandboxes;
 
 /// Reads the churn and fault files of a run.
 pub fn scenario(spec: &SimSpec) -> Result<Scenario, Failure> {
     Scenario::load(&spec.scenario_source())?.with_groups(&spec.groups, spec.nodes(), &spec.site_source())
-}
-
-/// Warns of faults of disks that have no effect. `generates_some`: a hunt adds such faults to those of the script.
-pub fn warn_of_disk_faults(spec: &SimSpec, script: Option<&Script>, generates_some: bool) {
-    let has_some = script.iter().flat_map(|script| &script.faults).any(|rule| rule.fault.needs_sandbox());
-    if !spec.common.sandbox && (has_some || generates_some) {
-        warn("disk faults and lost files have no effect without --sandbox");
-    }
 }
 
 /// Creates the simulated network; reads or generates its topology.
@@ -91,9 +81,9 @@ pub fn configuration(
     let modes = if spec.common.sandbox {
         let folder = |instance| files.create(instance);
         let folders = (1..=spec.instances).map(folder).collect::<Result<Vec<PathBuf>, _>>()?;
-        let (port, ports) = (engine.port, spec.common.ports_per_instance());
+        let (port, sandboxes) = (engine.port, Sandboxes::new(&spec.common, &program)?);
         let mode = move |position: u32| {
-            InstanceMode::Sandboxed(sandbox(folders[position as usize - 1].clone(), port, ports))
+            InstanceMode::Sandboxed(sandboxes.of(folders[position as usize - 1].clone(), port))
         };
         Modes(Arc::new(mode))
     } else {

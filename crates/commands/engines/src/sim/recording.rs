@@ -133,8 +133,7 @@ impl RecordingFile {
     ) -> Result<(), Failure> {
         let unwritten = |source| Failure::Write { path: self.path.clone(), source };
         simulation.finish().map_err(unwritten)?;
-        let outputs: Vec<PathBuf> =
-            simulation.result_files().into_iter().map(|(_, file_use)| file_use.name).collect();
+        let outputs: Vec<PathBuf> = simulation.result_files().into_iter().map(|file| file.name).collect();
         let files = RecordedFiles::of_run(spec, &outputs)?;
         // The user may not want to pass these on.
         let data = files.own.iter().filter(|(_, file)| matches!(file, RecordedFile::Data(_)));

@@ -21,7 +21,7 @@ use splay_simulator::simulation::{Progress, nodes};
 use splay_viewer::{ViewerRecorder, watch, write_page};
 
 use super::capture::Capture;
-use super::folders::{FILES, InstanceFolders, copy_result};
+use super::folders::{FILES, InstanceFolders};
 use super::listing::{format_event, notable_entries};
 use super::memory::{self, MemoryForecast};
 use super::prefix::ForkedRun;
@@ -62,7 +62,6 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     let network = options::network(spec)?;
     let scenario = options::scenario(spec)?;
     scenario.warn();
-    options::warn_of_disk_faults(spec, scenario.faults(), false);
     let head = task.page.as_ref().map(|_| spec.page_head()).transpose()?;
     let (mut recorder, recording) = match &task.record {
         Some(path) => {
@@ -168,8 +167,8 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
         recording.finish(&mut simulation, spec, violation)?;
     }
     if !task.is_repetition {
-        for (path, file_use) in simulation.result_files() {
-            copy_result(&path, &file_use).map_err(|source| Failure::Write { path: file_use.name, source })?;
+        for file in simulation.result_files() {
+            file.save().map_err(|source| Failure::Write { path: file.name, source })?;
         }
         // A single instance looks like an ordinary script, so its user expects the files in the current folder.
         if spec.instances == 1 && simulation.has_state_in_files() {

@@ -171,7 +171,7 @@ impl SimSpec {
             return Err(Failure::Usage(text.into()));
         }
         if self.common.sandbox {
-            self.read_header();
+            self.read_header()?;
         }
         let scenario = self.count_instances()?;
         if self.common.time_limit.is_none() {

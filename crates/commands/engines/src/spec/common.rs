@@ -93,7 +93,8 @@ options!(
         #[arg(help_heading = "Run", hide_short_help = true)]
         #[serde(rename = "check_seconds", with = "json::seconds")]
         pub check_time: Duration,
-        /// Limit each instance's Lua memory, such as 64MB [default: no limit; 20MiB with --sandbox].
+        /// Limit each instance's Lua memory, such as 64MB [default: no limit; with --sandbox, as in the
+        /// program's header, or 20MiB].
         #[arg(long = "memory", value_name = "SIZE", value_parser = size)]
         #[arg(help_heading = "Instances", hide_short_help = true)]
         pub max_memory_bytes: Option<u64>,
@@ -102,10 +103,15 @@ options!(
         pub plot: Vec<PictureKind>,
         /// Sandbox the instances, as a testbed does.
         ///
-        /// The sandbox restricts access to files and sockets, and removes dangerous functions. Each instance's
-        /// files are saved with the results.
+        /// The sandbox restricts access to files and sockets, and removes dangerous functions. It has the limits
+        /// of the program's header. Each instance's files are saved with the results.
         #[arg(long, help_heading = "Instances")]
         pub sandbox: bool,
+        /// Let sandboxed instances read this file or folder, under its path from the program's folder; repeatable.
+        #[arg(long = "file", value_name = "PATH", value_hint = ValueHint::AnyPath)]
+        #[arg(help_heading = "Instances", hide_short_help = true)]
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub data_files: Vec<PathBuf>,
         /// Give each instance N consecutive ports [default: 1; with --sandbox, as in the program's header].
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
         #[arg(help_heading = "Network", hide_short_help = true)]

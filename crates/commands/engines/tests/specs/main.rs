@@ -40,6 +40,7 @@ const COMMON: Samples = &[
     &["--memory=20MiB", "--memory=64MB"],
     &["--plot=ring", "--plot=tree"],
     &["--sandbox"],
+    &["--file=Cargo.toml"],
     &["--ports=1", "--ports=3"],
     &["--topology=regions", "--topology=-odd.gml"],
     &["--queue=7"],

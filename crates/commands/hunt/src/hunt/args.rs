@@ -64,9 +64,9 @@ Results in runs/<app>/<time>-<id>/:
 Kinds of faults:
   partition drop loss delay duplicate reorder pause crash restart reset clock    (the default)
   blackout    all instances lose power at once (the default for programs that recover from disk)
-  wipe        an instance restarts with an empty disk (with --sandbox)
+  wipe        an instance restarts with an empty disk
   corrupt     one byte of a datagram is changed
-  disk        file reads and writes fail (with --sandbox)
+  disk        file reads and writes fail
   join leave  an instance starts late, leaves, or rejoins (graceful-leave: only graceful leaves)
 Without --kinds, a hunt also injects the faults that the application lists in check.tolerates, and
 skips any listed in check.assume_no.

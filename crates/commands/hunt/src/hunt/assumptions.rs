@@ -38,19 +38,6 @@ pub fn add_tolerated(tolerated: &BTreeSet<String>, generator: &mut FaultGenerato
     Ok(())
 }
 
-/// Outside the sandbox, disk faults do nothing, so a hunt would pass without testing what the program claims to tolerate.
-pub fn refuse_disk_faults(tolerated: &BTreeSet<String>, generator: &FaultGenerator) -> Result<(), Failure> {
-    for name in tolerated {
-        if FaultKind::named(name).is_ok_and(|kind| kind.needs_sandbox() && generator.kinds.contains(&kind)) {
-            return Err(Failure::Usage(format!(
-                "the program tolerates `{name}` faults, which only take effect in the sandbox; add --sandbox, or choose \
-                other faults with --kinds"
-            )));
-        }
-    }
-    Ok(())
-}
-
 /// Tells the user which of the tolerated faults the options leave out.
 pub fn note_untried(tolerated: &BTreeSet<String>, generator: &FaultGenerator, remarks: &mut Remarks) {
     let is_left_out = |name: &&str| FaultKind::named(name).is_ok_and(|kind| !generator.kinds.contains(&kind));

@@ -127,11 +127,6 @@ fn run(args: &HuntArgs) -> Result<ExitCode, Failure> {
     let results = Results::begin(&args.world.results.runs, &spec.name)?;
     let interrupt = Interrupt::listen(|| {})?;
 
-    sim::options::warn_of_disk_faults(
-        &spec,
-        own.as_ref(),
-        args.kinds.iter().any(|kind| kind.needs_sandbox()),
-    );
     let draft = printing_remarks(|remarks| DraftPlan::new(args, &spec, own, groups, remarks))?;
     warn_of_single_node(&spec);
     let first = draft.first_trial();

@@ -14,7 +14,6 @@ pub struct Untried {
 impl Untried {
     pub fn of(stats: &SearchStats, spec: &SimSpec) -> Untried {
         let was_tried = |kind: FaultKind| match kind {
-            _ if kind.needs_sandbox() && !spec.common.sandbox => false,
             // The joins and leaves of `--churn` have no rules.
             FaultKind::Join | FaultKind::Leave if spec.common.churn.is_some() => {
                 stats.faults.contains_key(&kind.name())

@@ -21,7 +21,7 @@ use splay_reporters::check_results::{CheckResults, VerdictState};
 use splay_reporters::script_audit::ScriptAudit;
 use splay_reporters::seeds::ProgramSeeds;
 use splay_reporters::warnings::Departures;
-use splay_runtime::host::{CheckReport, EndReason, InstanceMode, NO_FAILURE, Report};
+use splay_runtime::host::{CheckReport, EndReason, NO_FAILURE, Report};
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation, SimulationConfig};
@@ -61,14 +61,12 @@ pub fn observe<I: Default>(
     recorder.set_observer(Box::new(move |observation| observed.borrow_mut().observe(&observation)));
     let reports = Rc::new(RefCell::new(VecDeque::new()));
     let sink = reports.clone();
-    let is_sandboxed = matches!(config.modes.0(1), InstanceMode::Sandboxed(_));
     let mut simulation =
         Simulation::new(config, recorder, move |report| sink.borrow_mut().push_back(report))?;
     prepare(&mut simulation);
 
     let mut monitor = RunMonitor {
         verdict_after: judgement.verdict_after,
-        is_sandboxed,
         audit: audit.map(RunAudit::new),
         ..RunMonitor::default()
     };
@@ -93,7 +91,6 @@ pub fn observe<I: Default>(
 struct RunMonitor {
     /// See [`Judgement`].
     verdict_after: Option<Duration>,
-    is_sandboxed: bool,
     found: Option<FoundViolation>,
     excused: Option<FoundViolation>,
     excuses_eventually: bool,
@@ -234,14 +231,10 @@ impl RunMonitor {
         match change {
             ScenarioChange::FaultBegan(fault) => {
                 self.strikes += affected_nodes(&fault, population);
-                let stops_node = matches!(fault, Fault::Crash { .. } | Fault::Restart { .. });
-                let has_effect = stops_node || self.is_sandboxed || !fault.needs_sandbox();
-                if has_effect
-                    && matches!(fault, Fault::FullDisk(_) | Fault::ReadErrors(..) | Fault::WriteErrors(..))
-                {
+                if matches!(fault, Fault::FullDisk(_) | Fault::ReadErrors(..) | Fault::WriteErrors(..)) {
                     self.failing_disks.extend(fault.affected(population));
                 }
-                self.fault_kinds.extend(has_effect.then(|| fault.name().to_owned()));
+                self.fault_kinds.extend([fault.name().to_owned()]);
                 self.faults.push(FaultPeriod {
                     from: at,
                     to: None,

@@ -57,8 +57,4 @@ impl FaultKind {
     pub fn is_churn(self) -> bool {
         matches!(self, FaultKind::Join | FaultKind::Leave | FaultKind::GracefulLeave)
     }
-
-    pub fn needs_sandbox(self) -> bool {
-        matches!(self, FaultKind::Wipe | FaultKind::Disk)
-    }
 }

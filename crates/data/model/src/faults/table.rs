@@ -212,10 +212,6 @@ impl<S> Fault<S> {
         self.row().is_momentary
     }
 
-    pub fn needs_sandbox(&self) -> bool {
-        self.row().needs_sandbox
-    }
-
     pub fn excuses_deadlines(&self) -> bool {
         self.row().excuses_deadlines
     }

@@ -194,7 +194,6 @@ native! {
     /// `register(kind, name) -> boolean`: adds a check to those of the run. Returns whether this engine supports it.
     fn register(cx, stack) {
         let (kind, name) = kind_and_name(stack)?;
-        cx.totals.checks.follows_calls.set(true);
         let is_supported = !kind.reads_exposed_states() || cx.driver().is_virtual();
         cx.report_stage(name, kind, if is_supported { CheckStage::Registered } else { CheckStage::Unsupported });
         stack.push_bool(is_supported);

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::{Mutex, PoisonError};
 
-use splay_drivers::disk::{Access, Buffering, Movement, SimulatedDisk};
+use splay_drivers::disk::{Access, Buffering, Movement, OwnFolder, SimulatedDisk};
 use splay_drivers::driver::{FileChange, Step};
 use splay_drivers::system::file_system::FileSystem;
 
@@ -21,7 +21,7 @@ use super::socket::text;
 use crate::host::{InstanceMode, InstanceNumber};
 use crate::native;
 use crate::vm::raw::layout::LuaFile;
-use crate::vm::{Ctx, NativeError, NativeModule, Return, Stack, upvalue};
+use crate::vm::{Ctx, FileAccess, NativeError, NativeModule, Return, Stack, upvalue};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.disk_core",
@@ -30,7 +30,10 @@ pub const MODULE: NativeModule = NativeModule {
             stack,
             &[
                 (c"sync", sync_name),
-                (c"claim_journal", claim_journal),
+                (c"place_journal", place_journal),
+                (c"has_journal_folder", has_journal_folder),
+                (c"find_journal", find_journal),
+                (c"fault", fault),
                 (c"tell", tell),
                 (c"path", path),
                 (c"open", open),
@@ -134,42 +137,80 @@ fn sync_file_and_name(cx: &Ctx, path: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// Says why the journal with a name would have records that are not those of this instance.
-fn foreign_records(cx: &Ctx, name: &Path) -> Option<String> {
-    /// Instances on real sockets have the same current folder, also those of different workers.
+/// The error that a fault gives to an access. The sandbox's files, which are built on these, have asked already.
+fn injected_error(cx: &Ctx, access: FileAccess) -> Option<io::Error> {
+    if matches!(cx.mode(), InstanceMode::Sandboxed(_)) { None } else { cx.disk_fault(access) }
+}
+
+/// The folder for the journals of an instance that shares the current folder with others.
+fn journal_folder(cx: &Ctx) -> Option<OwnFolder> {
+    let folders = cx.totals.journal_folders.borrow();
+    Some(OwnFolder::new(folders.as_ref()?.join(cx.number().to_string())))
+}
+
+/// Makes this instance the only one of its process that may open the journal at an absolute path.
+fn claim(cx: &Ctx, path: &Path) -> io::Result<()> {
     static OWNERS: Mutex<BTreeMap<PathBuf, InstanceNumber>> = Mutex::new(BTreeMap::new());
-    if matches!(cx.mode(), InstanceMode::Sandboxed(_)) {
-        return None;
+    let mut owners = OWNERS.lock().unwrap_or_else(PoisonError::into_inner);
+    match *owners.entry(path.to_owned()).or_insert(cx.number()) {
+        owner if owner == cx.number() => Ok(()),
+        owner => Err(io::Error::other(format!(
+            "this is the journal of instance {owner}; use a relative name, or put job.position into the path"
+        ))),
     }
-    let shown = name.display();
-    if cx.driver().is_virtual() {
-        return cx.disk()?.own_folder.as_ref()?.inherits(name).then(|| {
-            format!("instances begin with the journal `{shown}` of the current folder: remove it, or add --sandbox")
+}
+
+/// The path under which an instance opens a journal.
+fn journal_path(cx: &Ctx, name: &Path) -> io::Result<PathBuf> {
+    let (disk, real) = (cx.disk(), journal_folder(cx));
+    let folder = real.as_ref().or_else(|| disk.as_ref()?.own_folder.as_ref());
+    if folder.is_some_and(|folder| folder.inherits(name)) {
+        cx.warn("journal", || {
+            format!(
+                "instances begin with the journal `{}` of the current folder, but only change their own copies; remove it, or \
+                 use an absolute path to keep a journal between runs",
+                name.display()
+            )
         });
     }
-    let mut owners = OWNERS.lock().unwrap_or_else(PoisonError::into_inner);
-    // `splay lua` and `splay test` have no job; their programs are ordinary scripts, which keep their files.
-    let is_of_earlier_run = cx.job.is_some()
-        && !owners.contains_key(name)
-        && std::fs::metadata(name).is_ok_and(|metadata| metadata.len() > 0);
-    let (owner, own) = (*owners.entry(name.to_owned()).or_insert(cx.number()), cx.number());
-    if is_of_earlier_run {
-        return Some(format!(
-            "instance {own} continues the journal `{shown}` of an earlier run: remove it, or add --sandbox"
-        ));
+    match real {
+        Some(_) if name.is_absolute() => claim(cx, name).map(|()| name.to_owned()),
+        Some(folder) => folder.path(name, Access::Append),
+        None => Ok(name.to_owned()),
     }
-    (owner != own).then(|| {
-        format!("instances {owner} and {own} share the journal `{shown}`: put job.position into its name, or add --sandbox")
-    })
 }
 
 native! {
-    /// `claim_journal(name)`: warns if the instance is about to read records of others.
-    fn claim_journal(cx, stack) {
-        if let Some(text) = foreign_records(cx, &path_at(stack, 1)?) {
-            cx.warn("journal", || text);
-        }
-        Ok(Return::Values(0))
+    /// `place_journal(name) -> path`, or nil and a reason.
+    fn place_journal(cx, stack) {
+        let name = &*path_at(stack, 1)?;
+        Ok(match journal_path(cx, name) {
+            Ok(path) => {
+                stack.push_bytes(path.as_os_str().as_bytes());
+                Return::Values(1)
+            }
+            Err(error) => outcome(stack, Some(name), Err(error)),
+        })
+    }
+
+    /// `has_journal_folder() -> boolean`: whether journals are somewhere else than `io.open` looks.
+    fn has_journal_folder(cx, stack) {
+        stack.push_bool(journal_folder(cx).is_some());
+        Ok(Return::Values(1))
+    }
+
+    /// `find_journal(name) -> path` of the file in that folder; nothing if it has none with this name.
+    fn find_journal(cx, stack) {
+        let path = journal_folder(cx).zip(path_at(stack, 1).ok()).and_then(|(folder, name)| folder.own_path(&name));
+        let Some(path) = path.filter(|path| path.is_file()) else { return Ok(Return::Values(0)) };
+        stack.push_bytes(path.as_os_str().as_bytes());
+        Ok(Return::Values(1))
+    }
+
+    /// `fault(is_read) -> true`, or nil, a reason and a code if a fault makes this access fail.
+    fn fault(cx, stack) {
+        let error = injected_error(cx, if stack.truth(1) { FileAccess::Read } else { FileAccess::Write });
+        Ok(outcome(stack, None, error.map_or(Ok(()), Err)))
     }
 
     /// `file:sync()`; the metatable of files is the upvalue.
@@ -246,10 +287,18 @@ native! {
         Ok(Return::Values(1))
     }
 
-    /// `write(number, bytes[, position]) -> due, kept`: numbers of bytes that have to leave the buffer, and that stay.
+    /// `write(number, bytes[, position[, length]]) -> due, kept`: numbers of bytes that have to leave the buffer, and that stay.
+    /// `length` is that of all parts of the write, if this is the first; a fault can then give nil, a reason and a code.
     fn write(cx, stack) {
         let at = stack.number(3).map(|at| at as u64);
-        let (due, kept) = simulated(cx)?.buffer(stack.check_number(1)? as u64, &stack.check_bytes(2)?, at);
+        let (disk, number) = (simulated(cx)?, stack.check_number(1)? as u64);
+        if let Some(length) = stack.number(4) {
+            let grows = disk.would_grow(number, length as usize, at);
+            if let Some(error) = injected_error(cx, if grows { FileAccess::Grow } else { FileAccess::Write }) {
+                return Ok(outcome(stack, None, Err(error)));
+            }
+        }
+        let (due, kept) = disk.buffer(number, &stack.check_bytes(2)?, at);
         stack.push_number(due as f64);
         stack.push_number(kept as f64);
         Ok(Return::Values(2))

@@ -3,6 +3,7 @@
 //!
 //! Results and random numbers drawn are those of the plain Lua definitions in `lualib/tests/misc_tables_test.lua`.
 
+mod clock_seed;
 mod order;
 mod random;
 

@@ -1,17 +1,21 @@
 //! `splay.measure_core`: reports the samples of `splay.measure` to the host.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::CString;
 use std::net::SocketAddr;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
+use super::events::deadline_from;
 use super::function_table;
-use crate::host::Sample;
+use crate::host::{InstanceMode, Sample, SampleLine};
 use crate::native;
 use crate::vm::{Ctx, LuaType, NativeModule, Return, Stack};
 
 pub const MODULE: NativeModule = NativeModule {
     name: "splay.measure_core",
-    open: |_, stack| function_table(stack, &[(c"record", record), (c"mark", mark)]),
+    open: |_, stack| function_table(stack, &[(c"record", record), (c"mark", mark), (c"warm_up", warm_up)]),
 };
 
 /// Longest name and key of a sample in bytes.
@@ -75,8 +79,31 @@ fn address_in_table(stack: Stack, index: i32) -> Option<String> {
 struct OpenMarks(RefCell<BTreeSet<String>>);
 
 fn add(cx: &Ctx, name: String, value: f64, key: String) {
+    if matches!(cx.mode(), InstanceMode::Interpreter) {
+        let line = CString::new(SampleLine { name, value, key }.to_string())
+            .expect("control characters are escaped");
+        // `print` uses the C library's buffer too, so the lines stay whole and in order.
+        // SAFETY: the line ends with a zero byte.
+        unsafe { libc::puts(line.as_ptr()) };
+        return;
+    }
     let at = cx.driver().wall();
     cx.add_sample(Sample { instance: cx.number(), at, name, value, key });
+}
+
+/// The names of workloads are outside the instances' memory limits.
+const MAX_WARM_UPS: usize = 1000;
+
+/// When the first warm-up of a workload ends, given that this instance's would end at `own_end`.
+fn first_end(cx: &Ctx, workload: (String, Duration), own_end: Duration) -> Duration {
+    /// On real sockets, the process has a single run, but several workers.
+    static OF_PROCESS: Mutex<BTreeMap<(String, Duration), Duration>> = Mutex::new(BTreeMap::new());
+    let ends = if cx.driver().is_virtual() { &cx.totals.warm_ups } else { &OF_PROCESS };
+    let mut ends = ends.lock().unwrap_or_else(PoisonError::into_inner);
+    if ends.len() == MAX_WARM_UPS {
+        return ends.get(&workload).copied().unwrap_or(own_end);
+    }
+    *ends.entry(workload).or_insert(own_end)
 }
 
 /// Ends the marked periods of a program that has ended by itself.
@@ -98,6 +125,15 @@ native! {
         }
         add(cx, name, value, key(stack, 3)?);
         Ok(Return::Values(0))
+    }
+
+    /// `warm_up(prefix, seconds) -> seconds`: what is left of a workload's warm-up, which another instance may have begun.
+    fn warm_up(cx, stack) {
+        let (prefix, seconds) = (text(stack, 1, "name")?, stack.check_number(2)?);
+        let (now, length) = (cx.driver().wall(), deadline_from(Duration::ZERO, seconds));
+        let end = if cx.job.is_some() { first_end(cx, (prefix, length), now + length) } else { now + length };
+        stack.push_number(if end >= now + length { seconds } else { end.saturating_sub(now).as_secs_f64() });
+        Ok(Return::Values(1))
     }
 
     /// `mark(name, begins)`: records 1 at the beginning of a period, and 0 at its end.

@@ -72,7 +72,7 @@ native! {
 
     /// `clock() -> seconds`: the same as `now`, for a simulation's `os.clock`.
     fn clock(cx, stack) {
-        note_clock_reading(cx);
+        cx.totals.timer_reader.set(Some((cx.number(), cx.pass_start())));
         stack.push_number(cx.now().as_secs_f64());
         Ok(Return::Values(1))
     }

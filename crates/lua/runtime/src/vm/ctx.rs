@@ -261,6 +261,11 @@ impl Ctx {
         self.job.is_some()
     }
 
+    /// The seed of this start of the instance.
+    pub(crate) fn seed(&self) -> u64 {
+        self.seed
+    }
+
     pub fn mode(&self) -> &InstanceMode {
         &self.setup.mode
     }

@@ -317,6 +317,15 @@ impl Instance {
         if let Some(view) = view {
             cx.report(Report::Viewed { instance: cx.number, at, view: Box::new(view) });
         }
+        if let (true, InstanceMode::Sandboxed(sandbox)) = (is_last, cx.mode())
+            && let Some(flaw) = sandbox.file_notes.as_ref().and_then(|notes| notes.find_unsent())
+        {
+            (cx.setup.sink.borrow_mut())(Report::Departure {
+                instance: cx.number,
+                at,
+                departure: Box::new(flaw),
+            });
+        }
         cx.totals.kinds.borrow_mut().collect(&cx.kinds);
         if is_last || !cx.driver().is_virtual() {
             cx.totals.report_counts(at, &mut **cx.driver(), &mut *cx.setup.sink.borrow_mut());

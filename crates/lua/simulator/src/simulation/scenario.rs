@@ -112,7 +112,9 @@ impl Simulation {
             }
             Order::Start(StartOrder { node, keeps_files: false, .. }) => {
                 apply(self, order);
-                self.disks.borrow().get(node).into_iter().for_each(|disk| disk.forget_files());
+                if let Some(disk) = self.disks.borrow().get(node) {
+                    disk.wipe();
+                }
             }
             _ => apply(self, order),
         }

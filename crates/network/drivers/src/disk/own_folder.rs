@@ -89,13 +89,20 @@ impl OwnFolder {
         self.uses.borrow().iter().map(|(path, file_use)| (within(path), file_use.clone())).collect()
     }
 
+    /// Returns to the state at the start of the run.
+    pub(super) fn wipe(&self) {
+        // The program finds files that cannot be removed, and reports more than a message here could.
+        let _ = std::fs::remove_dir_all(&self.folder);
+        self.hidden.take();
+    }
+
     /// Path of a file in the folder.
     pub fn path_within(&self, path: &Path) -> PathBuf {
         self.folder.join(path)
     }
 
     /// Path in the folder for a name; `None`: the name is not the instance's own.
-    pub(super) fn own_path(&self, name: &Path) -> Option<PathBuf> {
+    pub fn own_path(&self, name: &Path) -> Option<PathBuf> {
         let temporary = name.to_str().is_some_and(|text| text.starts_with(TEMPORARY));
         if name.is_absolute() && !temporary {
             return None;

@@ -1,5 +1,5 @@
 //! Finds the departures that only a complete run shows, for a job without a results folder: rules that had no
-//! effect, and requests that the latencies leave out. It replays the job's stored events and reports.
+//! effect, unanswered calls, and requests that the latencies leave out. It replays its stored events and reports.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -64,11 +64,13 @@ pub fn audit_job(
     events.iter().for_each(|event| state.apply(event));
     // The command has printed the other kinds while it was waiting.
     let closing = state.closing_departures().into_iter().chain(state.kinds().departures());
-    departures.extend(closing.filter(|departure| match departure.kind {
-        DepartureKind::UnusedRule | DepartureKind::FailedRequests => true,
-        DepartureKind::UnfinishedRequests => departure.severity == Severity::Warning,
-        _ => false,
-    }));
+    let kinds = [
+        DepartureKind::UnusedRule,
+        DepartureKind::FailedRequests,
+        DepartureKind::UnfinishedRequests,
+        DepartureKind::UnansweredCalls,
+    ];
+    departures.extend(closing.filter(|departure| kinds.contains(&departure.kind)));
     departures.iter().for_each(tell);
     Ok(departures.iter().any(|departure| departure.severity == Severity::Flaw))
 }

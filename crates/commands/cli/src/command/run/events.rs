@@ -145,13 +145,13 @@ impl Translator {
             ReportKind::Declared { .. }
             | ReportKind::Reached { .. }
             | ReportKind::Check { .. }
+            | ReportKind::Called { .. }
+            | ReportKind::Setting { .. }
             | ReportKind::Operation { .. }
             | ReportKind::Verdict { .. } => {
                 EventKind::Checked { instance, check: Box::new(check_report(what)?) }
             }
-            ReportKind::Seeded { bits, is_from_clock } => {
-                EventKind::Seeded { instance, seed: ProgramSeed { bits, is_from_clock } }
-            }
+            ReportKind::Seeded { bits } => EventKind::Seeded { instance, seed: ProgramSeed { bits } },
             ReportKind::Sample { name, value, key } => {
                 EventKind::Measured { samples: vec![Sample { instance, at, name, value, key }] }
             }

@@ -36,11 +36,9 @@ pub fn prepare(
     if let Some(network) = command.network.network {
         flags.extend(["--network".to_owned(), network.to_string()]);
     }
-    for path in &command.files {
-        flags.extend(["--file".to_owned(), path.display().to_string()]);
-    }
     let spec = TestbedSpec::on_machines(task.spec.clone(), target.to_string(), flags);
-    let files = job_files::collect(&spec.common.app, read_program(&spec.common.app)?, &command.files)?;
+    let files =
+        job_files::collect(&spec.common.app, read_program(&spec.common.app)?, &spec.common.data_files)?;
     if files.bytes > MAX_UPLOAD_BYTES {
         let (size, limit) = (size_text(files.bytes), size_text(MAX_UPLOAD_BYTES));
         return Err(Failure::Usage(format!("--file: the files total {size}, but the limit is {limit}")));

@@ -8,7 +8,6 @@ mod follow;
 mod job;
 mod results;
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -33,16 +32,6 @@ pub struct RunCommand {
     network: NetworkArgs,
     #[command(flatten)]
     detach: DetachArgs,
-    /// Copy this file or folder to the other machines, keeping its path relative to the program's folder;
-    /// repeatable.
-    #[arg(
-        long = "file",
-        value_name = "PATH",
-        requires = "on",
-        help_heading = "Machines",
-        hide_short_help = true
-    )]
-    files: Vec<PathBuf>,
 }
 
 pub fn execute(command: RunCommand) -> Result<ExitCode, Failure> {
@@ -68,7 +57,7 @@ fn execute_on(target: &Target, command: &RunCommand, mut task: RunTask) -> Resul
             servers: Servers::All,
             runs,
             stored: Vec::new(),
-            named: command.files.iter().cloned().collect(),
+            named: spec.common.data_files.iter().cloned().collect(),
         });
     }
     let interrupt = Interrupt::listen(|| {})?;

@@ -305,9 +305,6 @@ impl<'a> DraftPlan<'a> {
                 generator.kinds.retain(|kind| !kind.is_churn());
             }
         }
-        if !self.spec.common.sandbox {
-            assumptions::refuse_disk_faults(&first.tolerated, generator)?;
-        }
         assumptions::note_untried(&first.tolerated, generator, remarks);
         if settings.needs_verdict {
             // The first instance is the judge.

@@ -133,9 +133,8 @@ fn declarations_change_the_faults_unless_the_user_chose_them() {
 }
 
 #[test]
-fn tolerated_disk_faults_need_the_sandbox() {
-    assert!(plan("", None, &[tolerating("wipe")]).error().contains("add --sandbox"));
-    assert!(plan("--sandbox", None, &[tolerating("wipe")]).has_kind(FaultKind::Wipe));
+fn tolerated_disk_faults_are_planned() {
+    assert!(plan("", None, &[tolerating("wipe")]).has_kind(FaultKind::Wipe));
 }
 
 #[test]

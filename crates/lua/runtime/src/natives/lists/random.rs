@@ -3,11 +3,13 @@
 use std::cell::Cell;
 use std::sync::OnceLock;
 
+use splay_model::seed::SplitMix64;
+
+use super::clock_seed::is_from_clock;
 use crate::host::{ProgramSeed, Report};
 use crate::native;
-use crate::natives::misc::has_just_read_clock;
 use crate::vm::raw::layout::RandomState;
-use crate::vm::{Ctx, NativeError, NativeFunction, REGISTRY, Return, Stack};
+use crate::vm::{Ctx, LuaType, NativeError, NativeFunction, REGISTRY, Return, Stack};
 
 /// LuaJIT's `math.random`: the same in all states.
 static ORIGINAL: OnceLock<NativeFunction> = OnceLock::new();
@@ -124,7 +126,7 @@ pub(in crate::natives) fn seed(cx: &Ctx, stack: Stack, seed: f64) {
     stack.pop(1);
 }
 
-/// The program's last seed, with the state that it gave the generator.
+/// The program's last seed, with the state that it gave the generator; `None`: it came from the clock.
 #[derive(Default)]
 struct LastSeed(Cell<Option<(ProgramSeed, RandomState)>>);
 
@@ -133,11 +135,21 @@ fn state_of_instance(cx: &Ctx, stack: Stack) -> RandomState {
     unsafe { *generator_of_instance(cx, stack) }
 }
 
-/// Whether a number is within a day of the time since 1970, in seconds or any decimal fraction down to
-/// nanoseconds. On real sockets, `os.time` can be LuaJIT's own, whose calls the runtime doesn't see.
-fn is_time(cx: &Ctx, number: f64) -> bool {
-    let now = cx.driver().wall().as_secs_f64();
-    (0..=9).any(|digits| (number / 10_f64.powi(digits) - now).abs() < 86_400.0)
+/// What tells this start of an instance from all others; `None`: the program isn't a node of any job.
+fn identity(cx: &Ctx, stack: Stack) -> Option<u64> {
+    if cx.job.is_some() {
+        return Some(cx.seed());
+    }
+    // With one process for each node, the program makes its own `job`.
+    cx.push_globals(stack);
+    for key in ["job", "position"] {
+        if stack.kind(-1) != LuaType::Table {
+            return None;
+        }
+        stack.push_str(key);
+        stack.raw_get(-2);
+    }
+    stack.number(-1).map(f64::to_bits)
 }
 
 /// Reports the program's last seed, if anything has drawn a number since.
@@ -168,15 +180,22 @@ native! {
         Ok(Return::Values(2))
     }
 
-    /// `randomseed([seed])`. In a job the numbers also depend on its seed, because all simulations have the same clock. Without an
-    /// argument nothing changes: the generator has a random seed already.
+    /// `randomseed([seed])`. In a job the numbers also depend on its seed, and after a seed from the clock, on the instance.
+    /// Without an argument nothing changes: the generator has a random seed already.
     fn randomseed(cx, stack) {
         if stack.top() > 0 {
             let argument = stack.check_number(1)?;
-            seed(cx, stack, cx.job.as_ref().map_or(argument, |job| job.lists.seed().of_program(argument)));
-            let is_from_clock = has_just_read_clock(cx) || is_time(cx, argument);
-            let last = ProgramSeed { bits: argument.to_bits(), is_from_clock };
-            cx.extension::<LastSeed>().0.set(Some((last, state_of_instance(cx, stack))));
+            let is_first = cx.existing_extension::<LastSeed>().is_none();
+            let own = is_from_clock(cx, argument, is_first).then(|| identity(cx, stack)).flatten();
+            let number = match (own, &cx.job) {
+                // A double holds 53 bits exactly.
+                (Some(own), _) => (SplitMix64::keyed(own, argument.to_bits()).next_u64() >> 11) as f64,
+                (None, Some(job)) => job.lists.seed().of_program(argument),
+                (None, None) => argument,
+            };
+            seed(cx, stack, number);
+            let last = (ProgramSeed { bits: argument.to_bits() }, state_of_instance(cx, stack));
+            cx.extension::<LastSeed>().0.set(own.is_none().then_some(last));
         }
         Ok(Return::Values(0))
     }

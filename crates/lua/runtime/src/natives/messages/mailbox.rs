@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use splay_drivers::driver::{SocketId, Transport, WatchMode};
+use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::message_kind;
 
 use super::Kind;
@@ -101,7 +102,9 @@ pub(super) fn push_call(cx: &Ctx, stack: Stack, from: SocketAddr, message: &[u8]
     // SAFETY: the registry keeps the table.
     let handler = cx.mailbox.handlers().table().map_or(Slot::NIL, |table| unsafe { (*table).field(name) });
     if handler.is_nil() {
-        return drop_message(cx, kind, from, &"it has no handler");
+        cx.totals.kinds.borrow_mut().count_unhandled(kind);
+        warn_of_drop(cx, kind, format_args!("from {from}: it has no handler"));
+        return None;
     }
     // SAFETY: the table of the handlers keeps it.
     unsafe { stack.push_slot(handler) };
@@ -130,15 +133,33 @@ fn warn_of_replacement(cx: &Ctx, stack: Stack, kind: &[u8], earlier: &str) {
     cx.write(OutputStream::Err, text.as_bytes());
 }
 
-/// Counts a received message as dropped. The first one of each kind in a worker brings a warning.
+/// Counts a received message as dropped that can't be decoded.
 #[cold]
-fn drop_message(cx: &Ctx, kind: Kind, from: SocketAddr, reason: &dyn std::fmt::Display) -> Option<i32> {
+fn drop_message(cx: &Ctx, kind: Kind, from: SocketAddr, reason: &DecodeError) -> Option<i32> {
     warn_of_drop(cx, kind, format_args!("from {from}: {reason}"));
+    note_drop(cx, kind, format_args!("decoded: {reason}"));
     None
 }
 
+/// Counts a message as dropped that can't be sent.
 #[cold]
-pub(super) fn warn_of_drop(cx: &Ctx, kind: Kind, detail: std::fmt::Arguments<'_>) {
+pub(super) fn drop_unsent(cx: &Ctx, kind: Kind, to: SocketAddr, reason: &dyn std::fmt::Display) {
+    warn_of_drop(cx, kind, format_args!("to {to}: {reason}"));
+    note_drop(cx, kind, format_args!("sent: {reason}"));
+}
+
+/// Tells a user who doesn't see the instances' output, as in an experiment.
+fn note_drop(cx: &Ctx, kind: Kind, failure: std::fmt::Arguments<'_>) {
+    let name = cx.totals.kinds.borrow().name(kind).to_owned();
+    cx.depart(&format!("dropped {name}"), || {
+        let text = format!("messages of the kind `{name}` could not be {failure}");
+        Departure::note(Cause::Program, text).of_kind(DepartureKind::DroppedMessages)
+    });
+}
+
+/// The first dropped message of each kind in a worker brings a warning.
+#[cold]
+fn warn_of_drop(cx: &Ctx, kind: Kind, detail: std::fmt::Arguments<'_>) {
     cx.kinds.count_dropped(kind);
     let mut kinds = cx.totals.kinds.borrow_mut();
     if kinds.should_warn(kind) {

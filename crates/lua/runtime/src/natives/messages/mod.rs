@@ -209,7 +209,7 @@ fn send_datagram(cx: &Ctx, socket: SocketId, to: SocketAddr, kind: Kind, bytes: 
             cx.count_kind(kind, bytes.len());
             spans::message_sent(cx, to, &[bytes]);
         }
-        Err(error) => mailbox::warn_of_drop(cx, kind, format_args!("to {to}: {error}")),
+        Err(error) => mailbox::drop_unsent(cx, kind, to, &error),
     }
 }
 

@@ -35,7 +35,7 @@ fn send_large(cx: &Ctx, socket: SocketId, receivers: &[SocketAddr], kind: Kind, 
     let label = Rc::<str>::from(cx.totals.kinds.borrow().name(kind));
     for &to in receivers {
         if let Err(error) = link::check_peer(cx, &to) {
-            mailbox::warn_of_drop(cx, kind, format_args!("to {to}: {error}"));
+            mailbox::drop_unsent(cx, kind, to, &error);
             continue;
         }
         cx.charge_send(bytes.len());

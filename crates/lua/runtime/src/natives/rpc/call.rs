@@ -321,7 +321,13 @@ pub fn make_for<C: Carrier>(
     of_layer: Option<LayerCall>,
 ) -> NativeResult {
     let thread = cx.waiter()?;
-    let early = |error: &str| Ok(Return::Values(failure(stack, style, error)));
+    let is_followed = style != Style::Ping && of_layer.is_none();
+    let early = |error: &str| {
+        if is_followed {
+            unanswered::fail_early(cx, thread, stack);
+        }
+        Ok(Return::Values(failure(stack, style, error)))
+    };
     let (host, port, mut next) = match host_at(stack, 1) {
         Ok(found) => found,
         Err(error) => return early(error),
@@ -363,6 +369,9 @@ pub fn make_for<C: Carrier>(
     };
     if let Err(error) = carrier.encode(stack, call, &mut outgoing) {
         if error.starts_with("call length") {
+            if is_followed {
+                unanswered::fail_early(cx, thread, stack);
+            }
             // The old library's answer to a call that is too long, whatever the style.
             stack.push_nil();
             stack.push_str(&error);
@@ -396,7 +405,7 @@ pub fn make_for<C: Carrier>(
         }
         encoded
     };
-    if let Some(call) = call.filter(|_| outgoing.of_layer.is_none()) {
+    if let Some(call) = call.filter(|_| is_followed) {
         unanswered::begin(cx, thread, stack, call);
     }
     cx.trace_call(thread, outgoing.to, encode);

@@ -8,7 +8,7 @@ use super::call::port_at;
 use super::caller::Origin;
 use super::link::check_length;
 use super::outsider::{self, Denial};
-use super::{link, spans};
+use super::{link, spans, unanswered};
 use crate::codec::benc;
 use crate::native;
 use crate::vm::{
@@ -286,6 +286,9 @@ pub(super) fn serve(
         }
     });
     if started.is_some() {
+        if cx.has_ended_program() {
+            unanswered::exit_in(cx, call);
+        }
         return Served::Running;
     }
     spans::served(cx, span, if let Served::Error(error) = &served { Some(error) } else { None });
@@ -306,14 +309,20 @@ fn prepare(stack: Stack, call: &[u8], offered: Option<&[u8]>, origin: Origin) ->
         }
     };
     let name = stack.bytes(1).ok_or("call without a function name")?;
-    push_named(stack, &name, offered, origin)?;
-    if stack.kind(-1) == LuaType::Function {
+    let pushed = push_named(stack, &name, offered, origin);
+    let is_function = pushed.is_ok() && stack.kind(-1) == LuaType::Function;
+    // A layer may not have started yet, and a path without arguments reads a table, which needn't have that key.
+    let length = identifier_length(&name);
+    let is_global = length == name.len() || name[length] != b':' && (is_function || values > 1);
+    if is_global && origin != Origin::Outsider {
+        let is_found = is_function || pushed.is_ok() && values == 1 && !stack.is_nil(-1);
+        unanswered::look_up(stack.context(), &name, is_found);
+    }
+    pushed?;
+    if is_function {
         stack.insert(1);
         stack.remove(2);
         return Ok(Prepared::Run(values - 1));
-    }
-    if stack.is_nil(-1) && !name.is_empty() && identifier_length(&name) == name.len() {
-        stack.context().warn_of_unknown_remote_name(&name, values > 1);
     }
     if values > 1 {
         return Err(format!("calling a variable with parameters: {}", name.escape_ascii()));

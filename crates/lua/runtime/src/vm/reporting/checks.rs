@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
-use splay_report::CallProgress;
+use splay_scheduler::threads::ThreadId;
 
 use crate::host::{CheckKind, CheckReport, CheckStage, CoverageReport, Report};
 use crate::vm::Ctx;
@@ -58,10 +58,11 @@ pub(crate) struct CheckTotals {
     pub needs_every_state: Cell<bool>,
     /// The comparison that each global check has reported last.
     pub comparisons: RefCell<BTreeMap<(CheckKind, String), CoverageReport>>,
-    /// An instance has declared a check of `splay.check`, so `functions` is kept up to date.
-    pub follows_calls: Cell<bool>,
-    /// By name of a remote function: the furthest that a call has got.
-    pub functions: RefCell<FxHashMap<Vec<u8>, CallProgress>>,
+    /// By name of a remote function: a bit for each `CallProgress` that has been reported.
+    pub functions: RefCell<FxHashMap<Vec<u8>, u8>>,
+    /// The function that each thread is calling, unless that function has answered before. An instance's seed tells it from its
+    /// earlier lives.
+    pub open_calls: RefCell<FxHashMap<(u64, ThreadId), Vec<u8>>>,
     /// The message of the last global violation.
     pub violation: RefCell<Option<String>>,
 }

@@ -1,7 +1,9 @@
 //! Counters of an instance, and of all instances of a worker.
 
 use std::cell::{Cell, RefCell};
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rustc_hash::FxHashSet;
@@ -100,6 +102,12 @@ pub struct WorkerTotals {
     pub(crate) job_start_us: Cell<u64>,
     /// The instance whose program read a clock last, and when that turn began.
     pub(crate) clock_reader: Cell<Option<(crate::host::InstanceNumber, Duration)>>,
+    /// The same for a simulation's `os.clock`.
+    pub(crate) timer_reader: Cell<Option<(crate::host::InstanceNumber, Duration)>>,
+    /// In a simulation, when each workload of `splay.load` ends its warm-up, by its name and the length of the warm-up.
+    pub(crate) warm_ups: Mutex<BTreeMap<(String, Duration), Duration>>,
+    /// On real sockets, the folder in which each instance has a folder for its journals; `None`: they're in the current one.
+    pub journal_folders: RefCell<Option<PathBuf>>,
 }
 
 impl WorkerTotals {

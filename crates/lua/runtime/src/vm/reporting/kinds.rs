@@ -204,6 +204,10 @@ impl KindTable {
         !std::mem::replace(&mut self.has_warned_of_link, true)
     }
 
+    pub fn count_unhandled(&mut self, kind: Kind) {
+        self.entries[kind.index()].counts.unhandled += 1;
+    }
+
     pub fn count_on_link(&mut self, kind: Kind) {
         self.entries[kind.0 as usize].counts.on_links += 1;
     }
@@ -277,7 +281,10 @@ impl KindCounters {
     pub fn for_each(&self, mut visit: impl FnMut(Kind, MessageCounts)) {
         let counters = self.0.borrow().clone();
         for Counter { kind, dropped, sent, received, bytes } in counters {
-            visit(kind, MessageCounts { sent, received, bytes, dropped: dropped.into(), on_links: 0 });
+            visit(
+                kind,
+                MessageCounts { sent, received, bytes, dropped: dropped.into(), ..Default::default() },
+            );
         }
     }
 

@@ -31,6 +31,8 @@ pub(crate) struct LayerTotals {
     recorded: RefCell<Vec<LayerSettings>>,
     warnings: RefCell<BTreeSet<String>>,
     replies: RefCell<BTreeMap<Kind, Replies>>,
+    /// The arguments for layers that have been reported, and whether one has read them.
+    pub arguments: RefCell<BTreeMap<String, bool>>,
 }
 
 impl LayerTotals {

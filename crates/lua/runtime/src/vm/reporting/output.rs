@@ -52,21 +52,6 @@ impl Ctx {
         }
     }
 
-    /// Warns about a remote call to a global that is nil, since callers often treat any failure as a timeout. Without arguments,
-    /// the call looks just like reading a variable that has no value yet, which is fine.
-    #[cold]
-    pub(crate) fn warn_of_unknown_remote_name(&self, name: &[u8], has_arguments: bool) {
-        if has_arguments || !splay_compat::may_assign(&self.setup.program.text, name) {
-            self.warn("unknown remote name", || {
-                format!(
-                    "a remote call to `{:.100}` found no global function with that name on instance {}",
-                    String::from_utf8_lossy(name),
-                    self.number
-                )
-            });
-        }
-    }
-
     /// Reports a step of a remote call if calls are traced.
     pub fn report_call(&self, number: u64, step: CallStep) {
         let (instance, at) = (self.number, self.driver.borrow().wall());

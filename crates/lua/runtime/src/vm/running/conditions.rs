@@ -1,5 +1,4 @@
-//! Conditions of an instance's machine, which faults change: a wrong clock, a failing disk. The files are
-//! those of the sandbox.
+//! Conditions of an instance's machine, which faults change: a wrong clock, a failing disk.
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;

@@ -102,6 +102,11 @@ impl Ctx {
         self.exiting.get()
     }
 
+    /// Whether it's exiting, or will once its links have sent their data.
+    pub(crate) fn has_ended_program(&self) -> bool {
+        self.exiting.get() || self.is_lingering.get()
+    }
+
     /// Ends the instance after the running code.
     pub(crate) fn end(&self, reason: EndReason) {
         if !matches!(reason, EndReason::Exit(0) | EndReason::Finished | EndReason::Stopped) {

@@ -1,5 +1,5 @@
-//! A sample of `splay.measure` as a line of a job's log: `measured NAME VALUE KEY`. splayd writes it for people, while programs
-//! read the [typed report](crate::job_reports).
+//! A sample of `splay.measure` as a line: `measured NAME VALUE KEY`. splayd writes it to a job's log for people to read, and
+//! `splay lua` prints it.
 
 use std::fmt;
 
