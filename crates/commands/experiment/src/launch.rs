@@ -44,7 +44,7 @@ impl Launch {
                 task.results.is_of_experiment = true;
                 task.arguments()
             }
-            Task::Job(task) => JobTask { runs: Some(runs), ..*task }.arguments(),
+            Task::Job(task) => JobTask { runs: Some(runs), records_variables: true, ..*task }.arguments(),
             Task::Invalid(_) => unreachable!("it can't be resolved"),
         };
         [arguments, self.machine_flags].concat()

@@ -110,6 +110,7 @@ impl SubmitArgs {
             controller: self.target.controller.clone(),
             runs: self.runs.clone(),
             arguments: self.words.clone(),
+            records_variables: false,
         })
     }
 }

@@ -36,7 +36,7 @@ mark password | splay login 127.0.0.1:8443 -u admin --password-stdin --fingerpri
 splay tokens add robot >../api-token.out
 splay join-tokens add >../join-token.out
 splayd run --join @../join-token.out --data-directory ../splayd --address 127.0.0.1 >../splayd.out 2>&1 &
-splay submit job.lua --file input --env KEY="$(mark variable)" --etcd --wait >../job.out 2>&1 &
+splay submit job.lua --file input --env KEY="$(mark variable)" --etcd --wait --results runs >../job.out 2>&1 &
 
 mkdir ../testbed
 splay up -n 1 --first-port 15000 --data ../testbed --exec sh -c \

@@ -26,6 +26,8 @@ pub struct JobTask {
     /// Follow the job, and keep its results below this folder.
     pub runs: Option<PathBuf>,
     pub arguments: Vec<String>,
+    /// The values of `--env` are an experiment's levels. Otherwise they may be secrets, which results must not contain.
+    pub records_variables: bool,
 }
 
 impl JobTask {
@@ -38,9 +40,17 @@ impl JobTask {
 
     /// The command that submits the job again.
     pub(super) fn command_line(&self) -> Vec<String> {
-        let JobTask { app, flags, config, files, check_time, controller, runs, arguments } = self;
+        let JobTask { app, flags, config, files, check_time, controller, runs, arguments, records_variables } =
+            self;
+        let mut flags = flags.clone();
+        if !records_variables {
+            // A name alone is refused, so nobody repeats the job with a wrong value.
+            for variable in &mut flags.options.environment {
+                variable.truncate(variable.find('=').unwrap_or(variable.len()));
+            }
+        }
         let mut words = vec!["splay".to_owned(), "submit".to_owned(), argument_of(app)];
-        words.extend(Vec::from(flags.clone()));
+        words.extend(Vec::from(flags));
         words.extend(config.iter().map(|path| format!("--config={}", path.display())));
         words.extend(files.iter().map(|path| format!("--file={}", path.display())));
         words.extend(check_time.map(|time| format!("--check-time={}", duration_text(time))));

@@ -297,7 +297,11 @@ fn a_job_is_repeated_with_its_own_kind_of_time_limit_and_the_seed_that_it_drew()
     {
         let task =
             JobTask { app: "app.lua".into(), flags: parse(&split(flags)).unwrap(), ..JobTask::default() };
-        let first = collect_options(&JobTask { runs: Some("runs".into()), ..task.clone() }, b"").unwrap();
+        let first = collect_options(
+            &JobTask { runs: Some("runs".into()), records_variables: true, ..task.clone() },
+            b"",
+        )
+        .unwrap();
         let repeat = first.spec.command_line();
         let (repeated_flags, outputs) = repeat[3..].split_at(repeat.len() - 5);
         assert_eq!(outputs, ["--wait", "--results=runs"]);
