@@ -58,6 +58,10 @@ pub enum Family {
 /// The largest datagram that leaves room for a proof, which those between a private run's or job's instances need.
 pub const MAX_PRIVATE_DATAGRAM_BYTES: usize = 65_491;
 
+pub(crate) fn oversized_datagram() -> io::Error {
+    io::Error::other("a datagram of more than 65,491 bytes needs --public")
+}
+
 /// Address of a peer that has none, as on a Unix socket.
 pub const UNNAMED: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 

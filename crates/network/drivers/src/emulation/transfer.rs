@@ -13,7 +13,7 @@ use super::links::Cargo;
 use super::traffic::Direction;
 use super::way::Portion;
 use super::{EmulatedDriver, EmulatedSocket, SCRATCH_BYTES, SocketKind, nanos, os, would_block};
-use crate::driver::{Family, Owner, SocketId};
+use crate::driver::{Family, MAX_PRIVATE_DATAGRAM_BYTES, Owner, SocketId, oversized_datagram};
 
 /// Size of the largest datagram of IPv4. The system itself refuses larger ones.
 const MAX_DATAGRAM_BYTES: usize = 65_507;
@@ -157,6 +157,10 @@ impl EmulatedDriver {
             self.inner.bind(socket, SocketAddr::new(any, 0))?;
         }
         let ends @ (here, there) = self.datagram_ends(owner, to);
+        // Once the datagram has been delayed, its sender can no longer get this error.
+        if there > 0 && data.len() > MAX_PRIVATE_DATAGRAM_BYTES && self.inner.is_private() {
+            return Err(oversized_datagram());
+        }
         if here > 0
             && here == there
             && let (Some(instance), Some(network)) =

@@ -15,11 +15,11 @@ use std::os::fd::BorrowedFd;
 use rustc_hash::{FxHashMap, FxHashSet};
 use rustix::net::{self, RecvFlags, SendFlags};
 
-use super::boundary::{Admission, Boundary, is_same, needs_public};
+use super::boundary::{Admission, Boundary, is_same};
 use super::local_run::Registration;
 use super::perimeter::{Proof, SHORT_PROOF_BYTES, ShortProof, canonical};
 use super::{inet, machine, retry};
-use crate::driver::{MAX_PRIVATE_DATAGRAM_BYTES, Transport};
+use crate::driver::{MAX_PRIVATE_DATAGRAM_BYTES, Transport, oversized_datagram};
 
 const HEADER_BYTES: usize = SHORT_PROOF_BYTES + size_of::<u16>() + size_of::<u32>();
 
@@ -209,7 +209,7 @@ impl Datagrams {
                 &*datagram
             }
             (Some(_), 1..=HEADER_BYTES) if admission.boundary.is_private() => {
-                return Err(needs_public("a datagram of more than 65,491 bytes"));
+                return Err(oversized_datagram());
             }
             _ => data,
         };
