@@ -387,6 +387,25 @@ describe("rpcq", function()
     rpcq.settings.reconnect_interval = 5
     expect(net).truthy()
   end)
+
+  it("recognizes a caller whose address a router has changed", function()
+    local port = base_port + 23
+    local benc, llenc = require "splay.benc", require "splay.llenc"
+    expect(rpcq.server(port)).truthy()
+    local function call(field, address)
+      local connection = llenc.wrap(require("splay.socket").connect("127.0.0.1", port))
+      connection:send(benc.encode { type = "ping", n = 0, [field] = address })
+      connection:send(benc.encode { type = "call", n = 1, call = { "once", 0 } })
+      local answer
+      repeat answer = benc.decode(connection:receive()) until answer.n == 1
+      connection:close()
+      return answer.reply[1]
+    end
+    local first = call("is", "192.0.2.7:40000")
+    expect(call("was", "192.0.2.7:40000")).equal(first)
+    expect(call("was", "192.0.2.7:40001")).equal(first + 1)
+    rpcq.stop_server(port)
+  end)
 end)
 
 test.run()

@@ -4,7 +4,8 @@
 //! Calls are numbered. Several are in flight on one connection, and what one turn of the worker
 //! sends leaves in one write. After a lost connection the unanswered calls are sent again; a
 //! frame `{type = "ping", n = 0, was = <our address on the lost connection>}` goes first, so that
-//! the server recognises those that ran already.
+//! the server recognises those that ran already. Behind NAT, the server sees another address than
+//! ours, so a connection to another machine begins with such a ping too, with our address in `is`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -168,16 +169,27 @@ impl Peer {
         self.out.replace(Outbound::default());
         self.incoming.replace(Incoming::default());
         if let Some(was) = self.was.take() {
-            llenc::write_frame_with::<()>(self.out.borrow_mut().buffer(), |out| {
-                out.extend_from_slice(b"d1:ni0e4:type4:ping3:was");
-                benc::write_string(out, was.to_string().as_bytes());
-                out.push(b'e');
-                Ok(())
-            })
-            .expect("writing to memory cannot fail");
-            add_proof(cx, self.to, self.out.borrow_mut().buffer());
+            self.announce(cx, b"was", was);
+        }
+        // Simulated routers never change an address, and no router is on the way to loopback.
+        if !cx.driver().is_virtual() && !self.to.ip().is_loopback() {
+            let own = cx.driver().local_address(socket).map_err(|error| link::text(&error))?;
+            self.announce(cx, b"is", own);
         }
         cx.watch_handler(socket, WatchMode::Edge, self.shared()).map_err(|error| link::text(&error))
+    }
+
+    /// Sends a ping with one of our addresses in this field.
+    fn announce(&self, cx: &Ctx, field: &[u8], address: SocketAddr) {
+        llenc::write_frame_with::<()>(self.out.borrow_mut().buffer(), |out| {
+            out.extend_from_slice(b"d1:ni0e4:type4:ping");
+            benc::write_string(out, field);
+            benc::write_string(out, address.to_string().as_bytes());
+            out.push(b'e');
+            Ok(())
+        })
+        .expect("writing to memory cannot fail");
+        add_proof(cx, self.to, self.out.borrow_mut().buffer());
     }
 
     fn established(&self) {

@@ -61,6 +61,8 @@ struct Session {
     returned: Cell<bool>,
     /// One proof holds for the connection. Only callers of the same origin resume the session, which has their answers.
     origin: Cell<Origin>,
+    /// The caller's address on its last connection, as the caller sees it.
+    own_address: Cell<Option<SocketAddr>>,
 }
 
 struct Connection {
@@ -154,6 +156,10 @@ impl SocketHandler for Server {
     }
 }
 
+fn parse_address(text: &[u8]) -> Option<SocketAddr> {
+    std::str::from_utf8(text).ok()?.parse().ok()
+}
+
 impl Session {
     fn keep(&self, now: Duration, number: u64, frame: Vec<u8>) {
         let mut answers = self.answers.borrow_mut();
@@ -210,12 +216,14 @@ impl Connection {
     fn frame(&self, cx: &Ctx, frame: &[u8]) -> Option<()> {
         let mut reader = Reader::new(frame).ok()?;
         let (mut number, mut call, mut ping, mut was, mut proof) = (None, None, false, None, None);
+        let mut own_address = None;
         while let Some((key, value)) = reader.next_entry().ok()? {
             match key {
                 b"n" => number = value.as_number(),
                 b"call" => call = Some(value.raw()),
                 b"type" => ping = value.as_bytes() == Some(b"ping"),
                 b"was" => was = value.as_bytes(),
+                b"is" => own_address = value.as_bytes(),
                 PROOF_FIELD => proof = value.as_bytes(),
                 _ => {}
             }
@@ -226,6 +234,10 @@ impl Connection {
         }
         if let Some(was) = was {
             self.resume_session(was);
+        }
+        if let Some(address) = own_address {
+            self.session.borrow().own_address.set(parse_address(address));
+            return Some(());
         }
         if ping {
             cx.owe_receive(frame.len());
@@ -282,15 +294,17 @@ impl Connection {
 
     /// The caller had another connection: go on with what is known about it.
     fn resume_session(&self, was: &[u8]) {
-        let was: Option<SocketAddr> = std::str::from_utf8(was).ok().and_then(|text| text.parse().ok());
-        let (Some(was), Some(server)) = (was, self.server.upgrade()) else { return };
+        let (Some(was), Some(server)) = (parse_address(was), self.server.upgrade()) else { return };
         let mut sessions = server.sessions.borrow_mut();
-        let has_other_origin =
-            sessions.get(&was).is_some_and(|session| session.origin.get() != self.origin());
-        if was.ip() != self.from.get().ip() || has_other_origin {
-            return;
-        }
-        if let Some(session) = sessions.remove(&was) {
+        let is_wanted = |(seen, session): &(&SocketAddr, &Rc<Session>)| {
+            session.own_address.get().unwrap_or(**seen) == was
+                && seen.ip() == self.from.get().ip()
+                && session.origin.get() == self.origin()
+        };
+        let found =
+            sessions.get_key_value(&was).filter(is_wanted).or_else(|| sessions.iter().find(is_wanted));
+        let Some(seen) = found.map(|(seen, _)| *seen) else { return };
+        if let Some(session) = sessions.remove(&seen) {
             session.connection.replace(self.me.clone());
             session.returned.set(true);
             sessions.insert(self.from.get(), session.clone());
