@@ -53,7 +53,7 @@ pub struct NbdArgs {
     /// Listen on this TCP port (default 10809; 0 picks a free one).
     #[arg(short, long, value_name = "PORT")]
     port: Option<u16>,
-    /// Listen on this address instead of 127.0.0.1. Anyone who can reach it can use the disk.
+    /// Listen on this address instead of 127.0.0.1.
     #[arg(short = 'i', long = "ipaddr", value_name = "ADDRESS")]
     ip: Option<String>,
     /// Reject writes.
