@@ -20,6 +20,7 @@ use crate::names::NamesProcess;
 pub fn main(folder: &Path, port: u16) -> io::Result<()> {
     let (files, instances) = (folder.join("files"), folder.join("instances"));
     // The path of a Unix socket has to be short.
+    #[expect(clippy::disallowed_methods, reason = "the probe hosts no instances")]
     std::env::set_current_dir(folder)?;
     let _services = [UnixListener::bind("allowed")?, UnixListener::bind("other")?];
     let confinement = Confinement {
