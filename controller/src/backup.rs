@@ -2,15 +2,15 @@
 //! the result files. The controller may run meanwhile.
 
 use std::fs::File;
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use anyhow::{Context as _, bail};
+use splay_files::private;
 use splay_model::quantity::size_text;
 
 use crate::config::Config;
 use crate::disk::{reserve_of, space};
-use crate::private_folder;
 use crate::store::{Store, file_url};
 
 const DATABASE: &str = "controller.db";
@@ -48,12 +48,11 @@ pub async fn back_up(config: &Config, file: &Path, with_results: bool) -> anyhow
     }
     check_space(config, file, with_results)?;
     // Beside the archive: the running controller needs the space in its data folder.
-    let scratch = private_folder::scratch_in(&folder, "splay-backup-").with_context(about_file)?;
+    let scratch = private::temporary_folder(&folder, "splay-backup-").with_context(about_file)?;
     let (copy, partial) = (scratch.path().join(DATABASE), scratch.path().join("archive"));
     Store::connect(&config.database_url()).await?.copy_to(&copy).await?;
     // The archive has private keys.
-    let private = File::options().write(true).create_new(true).mode(0o600).open(&partial);
-    let mut archive = tar::Builder::new(private.with_context(about_file)?);
+    let mut archive = tar::Builder::new(private::create(&partial).with_context(about_file)?);
     archive.append_path_with_name(&copy, DATABASE)?;
     for name in OTHERS.into_iter().chain(with_results.then_some(RESULTS)) {
         let path = config.data.join(name);
@@ -77,7 +76,7 @@ pub async fn restore(config: &Config, file: &Path) -> anyhow::Result<(usize, usi
         bail!("{} has the data of a controller: name another folder with --data", data.display());
     }
     let is_new = !data.exists();
-    private_folder::create(data).with_context(|| data.display().to_string())?;
+    private::create_own_folder(data).with_context(|| data.display().to_string())?;
     if let Err(error) = fill_folder(data, file).await {
         if is_new {
             let _ = std::fs::remove_dir(data);
@@ -91,7 +90,7 @@ pub async fn restore(config: &Config, file: &Path) -> anyhow::Result<(usize, usi
 /// Moves the parts of a backup into the data folder once they're known to be whole, and to replace nothing.
 async fn fill_folder(data: &Path, file: &Path) -> anyhow::Result<()> {
     let scratch =
-        private_folder::scratch_in(data, "splay-restore-").with_context(|| data.display().to_string())?;
+        private::temporary_folder(data, "splay-restore-").with_context(|| data.display().to_string())?;
     let unpacked = scratch.path();
     unpack(file, unpacked).with_context(|| format!("{} is no complete backup", file.display()))?;
     if !unpacked.join(DATABASE).exists() {

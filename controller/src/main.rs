@@ -214,7 +214,7 @@ fn parse_duration(text: &str) -> Result<f64, String> {
 
 fn main() -> ExitCode {
     // Every file that the controller writes holds secrets or a user's data, wherever the configuration puts it.
-    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
+    splay_files::private::mask_new_files();
     let result = match Arguments::parse().command {
         Command::Serve { url, options } => serve(&options, url),
         Command::Token(TokenCommand::Create { uses, expires, url, options }) => {

@@ -28,7 +28,6 @@ use crate::disk::{DataDisk, DiskWatch};
 use crate::hub::Hub;
 use crate::leader_proxy::LeaderProxy;
 use crate::peer::PeerAddress;
-use crate::private_folder;
 use crate::result_files::ResultStorage;
 use crate::secrets::{hash_password, random_password, random_secret};
 use crate::session::Sessions;
@@ -127,7 +126,8 @@ impl RunningController {
 
 /// Starts a controller.
 pub async fn start(config: Config) -> Result<RunningController, ServeError> {
-    private_folder::create(&config.data).map_err(|error| ServeError::Data(config.data.clone(), error))?;
+    splay_files::private::create_own_folder(&config.data)
+        .map_err(|error| ServeError::Data(config.data.clone(), error))?;
     let shares_database = config.database.as_ref().is_some_and(|url| url.starts_with("postgres"));
     let lock = if shares_database { None } else { Some(lock_folder(&config.data)?) };
     let disk = DataDisk::new(lock.is_some().then(|| config.data.clone()), config.min_free_disk_bytes);

@@ -47,7 +47,7 @@ pub struct FileCache {
 impl FileCache {
     /// Opens the cache and deletes incomplete files of an earlier run.
     pub fn open(folder: &Path, max_bytes: u64) -> io::Result<FileCache> {
-        crate::private::create_folder(folder)?;
+        splay_files::private::create_own_folder(folder)?;
         for entry in std::fs::read_dir(folder)?.flatten() {
             if entry.file_name().to_string_lossy().ends_with(".part") {
                 std::fs::remove_file(entry.path())?;

@@ -30,7 +30,6 @@ use crate::file_cache::FileCache;
 use crate::jobd_process::{JobdEvent, JobdEventKind};
 use crate::pipe::USAGES_PER_MESSAGE;
 use crate::ports::PortAllocator;
-use crate::private;
 use crate::session::{ControllerAddress, SharedState};
 use crate::status;
 use job::LocalJob;
@@ -85,7 +84,7 @@ impl JobHost {
     /// Starts without jobs. [`JobHost::recover`] handles those of an earlier process.
     pub fn new(config: Arc<Config>, shared: Arc<SharedState>, channels: HostChannels) -> io::Result<JobHost> {
         let folder = config.data_directory.join("jobs");
-        private::create_folder(&folder)?;
+        splay_files::private::create_own_folder(&folder)?;
         let files = FileCache::open(&config.data_directory.join("cache"), config.cache_bytes)?;
         let ports = PortAllocator::new(config.ports.0, config.ports.1)?;
         Ok(JobHost {

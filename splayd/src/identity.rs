@@ -15,14 +15,14 @@
 //! If two machines have one key, the connected one keeps its session. The other tries again every 30 s, and
 //! all three logs name both addresses.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use ring::rand::SystemRandom;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde::{Deserialize, Serialize};
+use splay_files::private;
 
 /// Error of the data folder.
 #[derive(Debug, thiserror::Error)]
@@ -66,15 +66,10 @@ impl DataFolder {
             move |source| IdentityError::File { path, source }
         };
         // A folder that exists may have other uses, so it keeps its mode. Everything that splayd puts there is private.
-        std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed(path))?;
+        private::create_folder(path).map_err(failed(path))?;
         let lock_path = path.join("lock");
-        let lock = OpenOptions::new()
-            .create(true)
-            .truncate(false)
-            .write(true)
-            .mode(0o600)
-            .open(&lock_path)
-            .map_err(failed(&lock_path))?;
+        let lock =
+            private::options().truncate(false).write(true).open(&lock_path).map_err(failed(&lock_path))?;
         lock.try_lock().map_err(|error| match error {
             std::fs::TryLockError::WouldBlock => IdentityError::InUse(path.to_owned()),
             std::fs::TryLockError::Error(source) => IdentityError::File { path: lock_path, source },
@@ -102,7 +97,7 @@ impl DataFolder {
     pub fn set_aside(&self) -> Result<PathBuf, IdentityError> {
         let aside = self.path.join(format!("undelivered-{}", crate::clock::local_us()));
         let carry = || {
-            crate::private::create_folder(&aside)?;
+            private::create_own_folder(&aside)?;
             let present = |names: &'static [&str]| names.iter().filter(|name| self.path.join(name).exists());
             for name in present(&["key.pk8", "controller.json"]) {
                 std::fs::copy(self.path.join(name), aside.join(name))?;
@@ -184,7 +179,7 @@ impl DataFolder {
 fn write_private(path: &Path, bytes: &[u8]) -> Result<(), IdentityError> {
     let new = path.with_extension("new");
     let write = || {
-        let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&new)?;
+        let mut file = private::create(&new)?;
         file.write_all(bytes)?;
         file.sync_all()?;
         std::fs::rename(&new, path)

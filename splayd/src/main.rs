@@ -17,7 +17,6 @@ mod machine;
 mod names;
 mod pipe;
 mod ports;
-mod private;
 mod session;
 mod spool;
 mod status;
@@ -129,7 +128,7 @@ enum Command {
 
 fn main() -> ExitCode {
     splay_runtime::registry::ship_modules(splay_runtime::registry::bundled_module);
-    private::mask_new_files();
+    splay_files::private::mask_new_files();
     match Arguments::parse().command {
         Command::Check { instances, json, options } => exit_code(check(instances, json, &options)),
         Command::Join { token, options } => exit_code(join(&token, &options)),

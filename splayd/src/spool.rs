@@ -107,7 +107,7 @@ impl Spool {
     }
 
     fn with_segments(folder: &Path, max_bytes: u64, segment_bytes: u64) -> io::Result<Spool> {
-        crate::private::create_folder(folder)?;
+        splay_files::private::create_own_folder(folder)?;
         let mut firsts = numbered_files(folder, ".spool")?;
         if firsts.is_empty() {
             firsts.push(1);

@@ -73,7 +73,7 @@ pub struct UnstoredResults {
 impl UnstoredResults {
     /// Takes over the files that an earlier process was turned away with. The others are in its spool.
     pub fn open(folder: PathBuf, max_bytes: u64) -> io::Result<UnstoredResults> {
-        crate::private::create_folder(&folder)?;
+        splay_files::private::create_own_folder(&folder)?;
         let paths: Vec<PathBuf> =
             fs::read_dir(&folder)?.map(|entry| Ok(entry?.path())).collect::<io::Result<_>>()?;
         let mut files = BTreeMap::new();

@@ -176,7 +176,8 @@ fn body(path: &str, method: &str) -> Option<Value> {
             object(&[], json!({ "reason": text(), "grace_time": grace }))
         }
         ("/jobs/{id}/fetched", "post") => {
-            object(&[], json!({ "log": { "type": "boolean" }, "results": { "type": "boolean" } }))
+            let flag = json!({ "type": "boolean" });
+            object(&[], json!({ "log": flag, "results": flag, "checks": flag }))
         }
         _ => return None,
     })

@@ -189,6 +189,12 @@ pub struct JobProgress {
     /// The same for result files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unfetched_results: bool,
+    /// Reports have arrived since a client last showed the verdict. Only the judgement tells whether any were about checks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unfetched_reports: bool,
+    /// A splayd was asked to keep a result file. As long as any file is left out, it may have the only copy.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_turned_away_results: bool,
     /// What its checks have found, once they've been judged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub judgement: Option<super::Judgement>,
@@ -250,6 +256,8 @@ impl JobProgress {
             logs_removed_us: None,
             has_unfetched_log: false,
             has_unfetched_results: false,
+            has_unfetched_reports: false,
+            has_turned_away_results: false,
             judgement: None,
         }
     }
@@ -257,7 +265,12 @@ impl JobProgress {
     /// Whether the job has data that nobody has fetched or deleted, or may still get some from its splayds.
     pub fn has_unfetched_data(&self) -> bool {
         let is_under_way = self.start_at_us.is_some() && !self.state.is_final();
-        self.removed_us.is_none() && (self.has_unfetched_log || self.has_unfetched_results || is_under_way)
+        let awaits_results = self.has_turned_away_results && self.left_out_results > 0;
+        let judgement = self.judgement.as_ref().filter(|judged| judged.log_bytes == self.logs.stored_bytes);
+        let has_unseen_checks =
+            self.has_unfetched_reports && judgement.is_none_or(|judged| !judged.checks.is_empty());
+        let has_unfetched = self.has_unfetched_log || self.has_unfetched_results || has_unseen_checks;
+        self.removed_us.is_none() && (has_unfetched || is_under_way || awaits_results)
     }
 
     /// Compressed log lines that are still stored.

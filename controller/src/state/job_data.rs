@@ -69,6 +69,7 @@ impl State {
         logs.lines += u64::from(batch.lines);
         logs.stored_bytes += bytes;
         job.progress.has_unfetched_log |= batch.lines > 0;
+        job.progress.has_unfetched_reports = true;
         self.storage.take_log_room(bytes);
         self.storage.add(stored_job(job, bytes, 0));
         self.actions.push(Action::Logs(splayd.to_owned(), sequence, batch));
@@ -79,6 +80,7 @@ impl State {
         let Some(job) = self.jobs.get_mut(id) else { return };
         job.progress.has_unfetched_log &= !fetched.log;
         job.progress.has_unfetched_results &= !fetched.results;
+        job.progress.has_unfetched_reports &= !fetched.checks;
         self.changed.progress.insert(id.to_owned());
     }
 }

@@ -49,6 +49,8 @@ impl State {
                 if is_safe_path(&part.path) && self.storage.lacks_only_disk(&self.jobs[id].spec.owner, bytes)
                 {
                     self.send(splayd, ToSplayd::NoRoom(sent));
+                    self.jobs.get_mut(id).expect("it was there above").progress.has_turned_away_results =
+                        true;
                     why += " (its splayd was asked to offer it again)";
                 }
                 let file = MissingResult { position: part.position, path: part.path, bytes, why };

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use serde_bytes::ByteBuf;
+use splay_files::private::create_own_folder;
 use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::quantity::size_text;
 use splay_protocol::session::{
@@ -29,7 +30,6 @@ use crate::gateway::EtcdGateway;
 use crate::jobd_process::{JobdExit, JobdProcess};
 use crate::pipe::{ClockCorrection, EndReport, FromJobd, JobSetup, LogBlock, ToJobd};
 use crate::ports::ephemeral_ports;
-use crate::private::create_folder;
 
 /// After this many damaged transfers, splayd refuses the job.
 const MAX_DAMAGED_TRANSFERS: u32 = 3;
@@ -239,7 +239,7 @@ impl JobHost {
         let jobd = JobdProcess::start(id, self.generation, self.channels.jobd_events.clone())?;
         // A new folder each time: an earlier jobd of this job may still run.
         job.instances_folder = job.folder.join("instances").join(self.generation.to_string());
-        create_folder(&job.instances_folder)?;
+        create_own_folder(&job.instances_folder)?;
         let instances_folder = job.instances_folder.clone();
         let files = job.folder.join("files");
         self.reserve_standby_ports(job, nodes.nodes.len());
@@ -528,7 +528,7 @@ pub(super) fn worker_count() -> u32 {
 }
 
 fn create_folders(folder: &Path) -> io::Result<()> {
-    create_folder(folder)?;
-    create_folder(&folder.join("files"))?;
-    create_folder(&folder.join("instances"))
+    create_own_folder(folder)?;
+    create_own_folder(&folder.join("files"))?;
+    create_own_folder(&folder.join("instances"))
 }

@@ -9,7 +9,6 @@ use std::time::Duration;
 use super::results::{EndedInstance, collect_results, instance_folders};
 use super::{JobHost, ledger};
 use crate::clock::local_us;
-use crate::private;
 
 /// Folder in the data directory for files that wait for the spool. A job may return meanwhile, and needs its own folder.
 const SURVIVORS: &str = "survivors";
@@ -34,7 +33,7 @@ impl JobHost {
         let (jobs, survivors) = (entries(&self.folder), self.config.data_directory.join(SURVIVORS));
         let reported = self.shared.spool().first_own_number();
         // It stays, so that moving results there takes no space on a full disk.
-        private::create_folder(&survivors)?;
+        splay_files::private::create_own_folder(&survivors)?;
         let mut stranded = Vec::new();
         for job in &jobs {
             let kept = survivors.join(format!("{} {}", local_us(), name_of(job)));

@@ -200,7 +200,7 @@ fn data_is_unfetched_until_a_client_has_each_part_and_again_when_more_arrives() 
     let mut sim = busy_testbed();
     let is_unfetched = |sim: &Simulation, id: &str| sim.state.jobs()[id].progress.has_unfetched_data();
     let fetch = |sim: &mut Simulation, log, results| {
-        sim.apply(Input::Fetched("runs".into(), Fetched { log, results }))
+        sim.apply(Input::Fetched("runs".into(), Fetched { log, results, checks: log }))
     };
     assert!(is_unfetched(&sim, "over") && !is_unfetched(&sim, "waits"));
     sim.report("s1", sim.now, result("runs", sim.positions("s1")[0], 500));
@@ -213,6 +213,32 @@ fn data_is_unfetched_until_a_client_has_each_part_and_again_when_more_arrives() 
     assert!(is_unfetched(&sim, "runs"));
     sim.apply(Input::Remove { job: "runs".into(), why: String::new() });
     assert!(!is_unfetched(&sim, "runs"));
+}
+
+#[test]
+fn a_result_that_waits_on_its_splayd_stays_unfetched() {
+    let mut sim = busy_testbed();
+    sim.apply(Input::DiskRoom(DiskRoom { database: 1000, results: 0 }));
+    sim.report("s1", sim.now, result("runs", sim.positions("s1")[0], 1));
+    sim.finish("runs");
+    sim.apply(Input::Fetched("runs".into(), Fetched { log: true, results: true, checks: true }));
+    let mut progress = sim.state.jobs()["runs"].progress.clone();
+    assert!(progress.has_unfetched_data());
+    progress.left_out_results = 0;
+    assert!(!progress.has_unfetched_data());
+}
+
+#[test]
+fn reports_are_unfetched_until_their_verdict_is_shown_or_has_no_checks() {
+    let mut sim = busy_testbed();
+    sim.apply(Input::Fetched("over".into(), Fetched { log: true, results: true, checks: false }));
+    let mut progress = sim.state.jobs()["over"].progress.clone();
+    assert!(progress.has_unfetched_data());
+    let log_bytes = progress.logs.stored_bytes;
+    progress.judgement = Some(Judgement { log_bytes, ..Default::default() });
+    assert!(!progress.has_unfetched_data());
+    sim.apply(Input::Fetched("over".into(), Fetched { checks: true, ..Fetched::default() }));
+    assert!(!sim.state.jobs()["over"].progress.has_unfetched_data());
 }
 
 #[test]

@@ -23,6 +23,7 @@ fn kept_after(workspace: &Workspace, script: &str) -> Option<String> {
     let kept = std::fs::read_dir(workspace.path().join(".state/splay/testbeds")).ok()?.next()?;
     let kept = kept.unwrap().path().display().to_string();
     assert!(outcome.err.contains(&format!("splay up --data {kept}")), "{outcome:#?}");
+    assert!(outcome.err.contains(&format!("rm -r {kept}")), "{outcome:#?}");
     Some(kept)
 }
 

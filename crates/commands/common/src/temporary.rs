@@ -1,7 +1,5 @@
 //! Folders that a command removes before it ends.
 
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use tempfile::TempDir;
@@ -13,8 +11,7 @@ pub struct TemporaryFolder(TempDir);
 
 impl TemporaryFolder {
     pub fn create(what: &str) -> Result<TemporaryFolder, Failure> {
-        let (prefix, private) = (format!("splay-{what}-"), Permissions::from_mode(0o700));
-        let folder = tempfile::Builder::new().prefix(&prefix).permissions(private).tempdir();
+        let folder = splay_files::private::temporary_folder(&std::env::temp_dir(), &format!("splay-{what}-"));
         folder.map(TemporaryFolder).map_err(|source| Failure::Write { path: std::env::temp_dir(), source })
     }
 

@@ -8,12 +8,31 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
+use tempfile::TempDir;
+
 /// The bits of a mode that concern the group and everybody else.
 const OTHERS: u32 = 0o077;
 
 /// Creates a folder and its missing parents. Folders that exist keep their modes, because they may hold the user's other files.
 pub fn create_folder(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
+/// Creates a folder that only holds SPLAY's files, or closes the one that is there. A volume of Kubernetes belongs to root and
+/// stays open, so the files in it have to be private too.
+pub fn create_own_folder(path: &Path) -> io::Result<()> {
+    create_folder(path)?;
+    restrict(path)
+}
+
+/// Creates a folder with a new name, which is removed when it's dropped.
+pub fn temporary_folder(parent: &Path, prefix: &str) -> io::Result<TempDir> {
+    tempfile::Builder::new().prefix(prefix).permissions(Permissions::from_mode(0o700)).tempdir_in(parent)
+}
+
+/// Makes every file and folder private that this process or its children create from now on.
+pub fn mask_new_files() {
+    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 
 /// The options for a file that is created if it's missing. The caller chooses how to write to it.
@@ -32,6 +51,12 @@ pub fn write(path: &Path, content: &[u8]) -> io::Result<()> {
 pub fn create(path: &Path) -> io::Result<File> {
     restrict(path)?;
     options().write(true).truncate(true).open(path)
+}
+
+/// Opens a file for appending, and creates it if it's missing.
+pub fn append(path: &Path) -> io::Result<File> {
+    restrict(path)?;
+    options().append(true).open(path)
 }
 
 /// Closes a file or folder to other accounts, if it exists. One that somebody else owns is left as its owner has set it.
@@ -71,5 +96,7 @@ mod tests {
             assert_eq!(fs::read(home.path().join(name)).unwrap(), b"key");
         }
         assert_eq!([".", "a", "a/b", "old", "new"].map(mode), [0o755, 0o700, 0o700, 0o600, 0o600]);
+        create_own_folder(home.path()).unwrap();
+        assert_eq!(mode("."), 0o700);
     }
 }

@@ -24,7 +24,7 @@ use crate::testbed::follow::connection_lost;
 use crate::testbed::outcome::{move_text, outcome_text, reached_state_text, state_text};
 use crate::testbed::table::{Fields, Table, indented};
 use crate::testbed::times::{ago, local_time, now, span};
-use crate::testbed::{ControllerArgs, STATUSES, fetch_job, print};
+use crate::testbed::{ControllerArgs, STATUSES, fetch_job, fetched, print};
 
 /// Longest history in the text output; JSON has all entries.
 const MAX_ROWS: usize = 40;
@@ -216,9 +216,12 @@ pub fn show(args: JobArgs) -> Result<ExitCode, Failure> {
             }
         }
         args.target.show(&checks, checks_table)?;
-        return Ok(ExitCode::SUCCESS);
+    } else {
+        args.target.show(&job, |job| about(job, args.only.as_ref(), args.instances))?;
     }
-    args.target.show(&job, |job| about(job, args.only.as_ref(), args.instances))?;
+    if job.summary.state.is_final() && (args.checks || !job.checks.is_empty()) {
+        fetched::confirm(&args.target.client()?, &args.id, fetched::CHECKS);
+    }
     Ok(ExitCode::SUCCESS)
 }
 

@@ -200,6 +200,7 @@ fn follow(
                 for flaw in conditions.flaws {
                     print_status(&format!("warning: {flaw}"));
                 }
+                fetched::confirm(&client, &args.id, fetched::CHECKS);
                 return Ok(ExitCode::SUCCESS);
             }
             JobUpdate::Failed(failure) => return Err(failure),

@@ -1,13 +1,12 @@
 //! The file with this user's sessions at controllers. Only the user can read it.
 
 use std::collections::BTreeMap;
-use std::fs::OpenOptions;
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use splay_common::failure::Failure;
+use splay_files::private;
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Session {
@@ -84,9 +83,8 @@ impl Sessions {
         let folder = path.parent().expect("the file is in a folder");
         let new = path.with_extension(format!("new.{}", std::process::id()));
         let write = || {
-            std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-            let mut file =
-                OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(&new)?;
+            private::create_folder(folder)?;
+            let mut file = private::create(&new)?;
             file.write_all(&text)?;
             file.sync_all()?;
             std::fs::rename(&new, path)

@@ -289,6 +289,7 @@ impl JobWatch {
                 print_status(&line);
             }
         }
+        fetched::confirm(&self.client, &self.id, fetched::CHECKS);
         Ok(ExitCode::from(match exit_status(&job.summary).unwrap_or(0) {
             _ if self.killed => STATUS_INTERRUPTED,
             _ if is_violated => STATUS_INSTANCE_FAILED,

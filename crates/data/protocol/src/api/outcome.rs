@@ -221,6 +221,8 @@ pub struct Fetched {
     pub log: bool,
     /// All result files.
     pub results: bool,
+    /// The verdict of the checks.
+    pub checks: bool,
 }
 
 #[cfg(test)]

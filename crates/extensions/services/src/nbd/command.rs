@@ -1,9 +1,8 @@
 //! `splay nbd`: an NBD server whose disk is a Lua script, compatible with `nbdkit lua`.
 
 use std::cell::Cell;
-use std::fs::{self, Permissions};
+use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitCode, Stdio};
@@ -215,8 +214,7 @@ impl ServerAddress {
 
 /// Creates a folder that only this user can enter.
 fn new_folder() -> Result<TempDir, Failure> {
-    let folder =
-        tempfile::Builder::new().prefix("splay-nbd-").permissions(Permissions::from_mode(0o700)).tempdir();
+    let folder = splay_files::private::temporary_folder(&std::env::temp_dir(), "splay-nbd-");
     folder.map_err(|source| Failure::Write { path: std::env::temp_dir(), source })
 }
 

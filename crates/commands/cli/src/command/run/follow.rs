@@ -1,6 +1,7 @@
 //! Runs a job as a source of reports: submits it, hands its events and reports to the run's sink, and kills it when the run has
 //! to stop. `splay run --on` and `splay submit --results` both do this.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -78,6 +79,10 @@ impl JobRun<'_> {
         if testbed.is_none() && !self.output.quiet {
             print_status(&format!("job {id} submitted (seed {})", spec.seed()));
         }
+        let scratch = match &testbed {
+            Some(testbed) => Some(testbed.folder.path.clone()),
+            None => std::env::var_os(fetched::SCRATCH_VARIABLE).map(PathBuf::from),
+        };
         let mut job = FollowedJob {
             run: self,
             client: Arc::new(client),
@@ -86,11 +91,14 @@ impl JobRun<'_> {
             is_killed: false,
             conditions: Conditions::default(),
             files: FileUses::default(),
+            scratch,
         };
         let mut translator = Translator::new(job.await_start()?, spec.instances, schedule);
         translator.time_limit = Duration::try_from_secs_f64(self.submit.submission.max_time).ok();
         job.follow(&mut translator, testbed.as_deref_mut())?;
-        let status = job.finish(translator.outcome, &folder.results, testbed)?;
+        let finished = job.finish(translator.outcome, &folder.results, testbed);
+        let status =
+            finished.inspect_err(|failure| fetched::keep_if_unsaved(job.scratch.as_deref(), failure))?;
         let drawn = draw(folder.results.folder(), &spec.common.plot);
         Ok(if status == 0 { drawn } else { status })
     }
@@ -105,6 +113,8 @@ struct FollowedJob<'a> {
     is_killed: bool,
     conditions: Conditions,
     files: FileUses,
+    /// The testbed's folder, if it goes when this command or its sweep ends.
+    scratch: Option<PathBuf>,
 }
 
 impl FollowedJob<'_> {
@@ -339,7 +349,10 @@ impl FollowedJob<'_> {
                 }
                 None
             }
-            Err(failure) => Some(failure),
+            Err(failure) => {
+                fetched::keep_if_unsaved(self.scratch.as_deref(), &failure);
+                Some(failure)
+            }
         };
         self.correct_end(&job, &mut outcome);
         let job = &job.summary;

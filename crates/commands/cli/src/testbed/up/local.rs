@@ -7,7 +7,7 @@ use std::path::Path;
 use splay_common::failure::Failure;
 use splay_machines::installed_program;
 
-use super::folder::{create_privately, write_privately};
+use super::folder::write_privately;
 use super::plan::LocalSplayds;
 use super::process::Process;
 use super::{arguments, toml_string};
@@ -56,7 +56,8 @@ pub fn start_splayd(
 ) -> Result<Process, Failure> {
     let name = format!("splayd-{}", index + 1);
     let data = folder.join(&name);
-    create_privately(&data)?;
+    splay_files::private::create_own_folder(&data)
+        .map_err(|source| Failure::Write { path: data.clone(), source })?;
     // The folder of an earlier testbed may name a controller at another port.
     let _ = std::fs::remove_file(data.join("controller.json"));
     let (first, last) = ports(plan, index)?;

@@ -24,7 +24,7 @@ pub use self::plan::{LocalSplayds, Seats, Splayds, TestbedPlan};
 use self::process::{Process, status_text};
 pub use self::remote::{MAX_SLICE, MAX_UPLOAD_BYTES};
 use super::client::Client;
-use super::fetched::DELETE_VARIABLE;
+use super::fetched::SCRATCH_VARIABLE;
 
 /// The exit status of a splayd that is revoked. A restart would end in the same way.
 const STATUS_REFUSED: i32 = 4;
@@ -249,7 +249,7 @@ impl TemporaryTestbed for Testbed {
             ("SPLAY_FINGERPRINT", self.controller.fingerprint.clone()),
         ];
         if self.folder.is_scratch {
-            variables.push((DELETE_VARIABLE, "1".to_owned()));
+            variables.push((SCRATCH_VARIABLE, self.folder.path.display().to_string()));
         }
         variables
     }

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::fs::Mode;
-use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal, umask};
+use rustix::process::{Pid, Signal, kill_process, set_parent_process_death_signal};
 use splay_common::failure::Failure;
+use splay_files::private;
 
-use super::folder::{append_privately, write_privately};
+use super::folder::write_privately;
 
 /// A process that ends sooner after its start may do so every time.
 const MIN_UPTIME: Duration = Duration::from_secs(2);
@@ -139,7 +139,7 @@ fn tail(path: &Path) -> io::Result<String> {
 }
 
 fn spawn(program: &Path, arguments: &[String], output: &Path) -> io::Result<Child> {
-    let out = append_privately(output)?;
+    let out = private::append(output)?;
     let err = out.try_clone()?;
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(out).stderr(err);
@@ -147,7 +147,7 @@ fn spawn(program: &Path, arguments: &[String], output: &Path) -> io::Result<Chil
     command.process_group(0);
     let parent = rustix::process::getpid();
     let prepare = move || {
-        umask(Mode::RWXG | Mode::RWXO);
+        private::mask_new_files();
         set_parent_process_death_signal(Some(Signal::KILL))?;
         // The parent may have ended before the call.
         if rustix::process::getppid() == Some(parent) {

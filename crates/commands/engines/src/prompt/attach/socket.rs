@@ -48,10 +48,7 @@ impl RunSocket {
 
     fn in_temporary_folder(results: &Path) -> Result<RunSocket, Failure> {
         let root = xdg::runtime_folder().unwrap_or_else(std::env::temp_dir);
-        let made = tempfile::Builder::new()
-            .prefix("splay-")
-            .permissions(Permissions::from_mode(0o700))
-            .tempdir_in(&root);
+        let made = splay_files::private::temporary_folder(&root, "splay-");
         let folder = made.map_err(|source| Failure::Write { path: root, source })?.keep();
         let (socket, pointer) = (folder.join(SOCKET), results.join(POINTER));
         let run_socket = RunSocket { socket, pointer: Some(pointer.clone()), folder: Some(folder) };
