@@ -26,8 +26,8 @@ local Tcp = {}
 ---@return string? reason
 function Tcp:connect(ip, port) end
 
---- Binds the socket to a local address. Use `"*"` to bind to all addresses, and port 0 to let the
---- operating system choose a port.
+--- Binds the socket to a local address. Use `"*"` to bind to all addresses (in `splay run`, to
+--- loopback), and port 0 to let the operating system choose a port.
 ---
 --- `socket.tcp():bind("127.0.0.1", 0)     --> 1`
 --- `socket.tcp():bind("127.0.0.1", port)  --> nil, "address already in use"`

@@ -137,6 +137,25 @@ end)"#;
     assert_eq!(lines, ["echo", "restricted"]);
 }
 
+#[tokio::test]
+async fn a_private_job_answers_at_an_ephemeral_port_from_a_new_socket() {
+    const RELAY: &str = r#"require "splay.base"
+events.run(function()
+  local asking, asked = socket.udp(), socket.udp()
+  assert(asked:setsockname("*", 0))
+  assert(asking:sendto("question", job.me.ip, (select(2, asked:getsockname()))))
+  local question, ip, port = asked:receivefrom()
+  assert(socket.udp():sendto(question .. " answered", ip, port))
+  print(asking:receive())
+  print(select(2, asking:sendto("x", "224.0.0.1", 9)))
+  print(select(2, socket.udp():setsockname("*", 5000)))
+end)"#;
+    let order = JobOrder { private: 1, ..job("j1", 1, RELAY) };
+    let lines = Host::start("ports = \"28520-28539\"").await.run(&order, RELAY, 3).await;
+    assert_eq!(lines[0], "question answered");
+    assert!(lines[1..].iter().all(|line| line.ends_with("needs --public")), "{lines:?}");
+}
+
 fn assert_private(folder: &Path) {
     for entry in std::fs::read_dir(folder).unwrap().flatten() {
         // A file may be gone by now.

@@ -43,16 +43,23 @@ pub fn refuse_reserved(reservations: &Reservations, ports: &RangeInclusive<u16>)
     if let Some(reserved) = reservations.holder(ports) {
         return Err(reserved_by(ports, reserved.clone()));
     }
-    // Without `/proc`, there are no claims.
-    let Ok(claims) = PortClaims::open() else { return Ok(()) };
+    let Some(claims) = open_claims()? else { return Ok(()) };
     refuse_claimed(ports, claims.of_other_instances(ports))
 }
 
 /// Keeps splayds and the runs of other users off the instances' ports, as long as the result lives.
 pub fn claim(first_port: u16, count: u32) -> Result<Option<PortClaims>, Failure> {
-    let Ok(claims) = PortClaims::open() else { return Ok(None) };
+    let Some(claims) = open_claims()? else { return Ok(None) };
     let ports = block(first_port, count);
     refuse_claimed(&ports, claims.take(Purpose::LocalRun, &ports)).map(|()| Some(claims))
+}
+
+/// Without `/proc`, there are no claims.
+fn open_claims() -> Result<Option<PortClaims>, Failure> {
+    match PortClaims::open() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        claims => claims.map(Some).map_err(Failure::system("claim the instances' ports")),
+    }
 }
 
 fn refuse_claimed(

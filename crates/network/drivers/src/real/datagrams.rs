@@ -6,7 +6,8 @@
 //!
 //! A socket outside its node's ports, such as the one that makes urpc calls, is a *client*. It can only be reached through the
 //! address that the router has chosen, so its receiver reports that address. The receiver also remembers it, in order to add a header
-//! to its replies, whose source the router may change too.
+//! to its replies, whose source the router may change too. In a private job, members can also send to a client that hasn't spoken to
+//! them, with the proof for its ephemeral port.
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -15,9 +16,9 @@ use std::os::fd::BorrowedFd;
 use rustc_hash::{FxHashMap, FxHashSet};
 use rustix::net::{self, RecvFlags, SendFlags};
 
-use super::boundary::{Admission, Boundary, is_same};
+use super::boundary::{Admission, Boundary, is_same, needs_public};
 use super::local_run::Registration;
-use super::perimeter::{Proof, SHORT_PROOF_BYTES, ShortProof, canonical};
+use super::perimeter::{Perimeter, Proof, SHORT_PROOF_BYTES, ShortProof, canonical};
 use super::{inet, machine, retry};
 use crate::driver::{MAX_PRIVATE_DATAGRAM_BYTES, Transport, oversized_datagram};
 
@@ -85,22 +86,25 @@ fn shorten(proof: Proof) -> ShortProof {
     *proof.first_chunk().expect("a short proof is shorter")
 }
 
+/// Returns a proof if `to` is taken to be a private job's own socket. On this machine, the claims tell. On the job's other machines,
+/// any ephemeral port counts, because services have fixed ones.
+fn proof_for_ephemeral_port(perimeter: &Perimeter, to: SocketAddr) -> Option<Proof> {
+    if !perimeter.is_private() || !perimeter.is_ephemeral(to.port()) {
+        return None;
+    }
+    let proof = perimeter.proof_for_host(to)?;
+    machine::job_machine().is_none_or(|machine| machine.may_be_job_socket(to)).then_some(proof)
+}
+
 enum Role {
     /// A program's own socket in a local run, which gets no headers.
     Plain,
     /// A library's socket in a local run.
     Registered { _registration: Registration },
     /// A socket on one of a node's ports in a job.
-    Node {
-        port: u16,
-        ip: Ipv4Addr,
-        /// The last valid proof, which saves computing it for each datagram.
-        accepted: Option<ShortProof>,
-        /// The clients that have sent to it, with their numbers.
-        clients: FxHashMap<SocketAddr, u32>,
-    },
-    /// Any other socket in a job.
-    Client { number: u32, proof: ShortProof },
+    Node { port: u16, ip: Ipv4Addr },
+    /// Any other socket in a job. Its port is 0 until it has been asked for.
+    Client { number: u32, proof: ShortProof, port: u16 },
 }
 
 /// Whose datagrams a socket admits without a proof.
@@ -118,6 +122,10 @@ pub(super) struct Datagrams {
     role: Role,
     unproven: Unproven,
     contacted: FxHashSet<SocketAddr>,
+    /// The last valid proof for its port, which saves computing it for each datagram.
+    accepted: Option<ShortProof>,
+    /// The clients that have sent to it, with their numbers.
+    clients: FxHashMap<SocketAddr, u32>,
     /// The peer of a connected socket.
     pub peer: Option<SocketAddr>,
 }
@@ -128,11 +136,19 @@ impl Datagrams {
             Boundary::Run(_) => (Role::Plain, Unproven::LocalOrContacted),
             Boundary::Job(perimeter) => {
                 let number = rand::random();
-                let role = Role::Client { number, proof: shorten(perimeter.proof_for_client(number)) };
+                let role =
+                    Role::Client { number, proof: shorten(perimeter.proof_for_client(number)), port: 0 };
                 (role, if perimeter.is_private() { Unproven::Contacted } else { Unproven::Anyone })
             }
         };
-        Datagrams { role, unproven, contacted: FxHashSet::default(), peer: None }
+        Datagrams {
+            role,
+            unproven,
+            contacted: FxHashSet::default(),
+            accepted: None,
+            clients: FxHashMap::default(),
+            peer: None,
+        }
     }
 
     /// Chooses the role of a socket that has just been bound. `asked` has port 0 if the kernel has chosen one.
@@ -150,8 +166,8 @@ impl Datagrams {
                 let is_bound_there =
                     |ip: &Ipv4Addr| is_wildcard || asked.ip().to_canonical() == IpAddr::V4(*ip);
                 let ip = perimeter.own_ipv4(port).filter(is_bound_there).unwrap_or(Ipv4Addr::UNSPECIFIED);
-                self.role = Role::Node { port, ip, accepted: None, clients: FxHashMap::default() };
-                if perimeter.is_private() {
+                self.role = Role::Node { port, ip };
+                if perimeter.is_private() && is_for_members {
                     self.unproven = Unproven::Nobody;
                 }
             }
@@ -172,15 +188,21 @@ impl Datagrams {
     /// Returns the header that `to` expects from this socket, if it's a member.
     fn header_for(&self, boundary: &Boundary, to: SocketAddr) -> Option<Header> {
         let for_node = || boundary.proof_for(Transport::Udp, to);
-        let (proof, sender) = match (&self.role, boundary) {
-            (Role::Node { port, ip, clients, .. }, Boundary::Job(perimeter)) => {
-                let for_client = clients.get(&to).map(|number| perimeter.proof_for_client(*number));
-                // No router is on the way to a loopback address, and the program expects the reply from there.
-                let ip = if canonical(to).ip().is_loopback() { Ipv4Addr::UNSPECIFIED } else { *ip };
-                (for_client.or_else(for_node)?, Sender::Node { port: *port, ip })
+        let proof = match boundary {
+            Boundary::Job(perimeter) => {
+                let for_client = self.clients.get(&to).map(|number| perimeter.proof_for_client(*number));
+                for_client.or_else(for_node).or_else(|| proof_for_ephemeral_port(perimeter, to))?
             }
-            (Role::Client { number, .. }, _) => (for_node()?, Sender::Client(*number)),
-            _ => (for_node()?, Sender::Client(0)),
+            Boundary::Run(_) => for_node()?,
+        };
+        let sender = match self.role {
+            // No router is on the way to a loopback address, and the program expects the reply from there.
+            Role::Node { port, .. } if canonical(to).ip().is_loopback() => {
+                Sender::Node { port, ip: Ipv4Addr::UNSPECIFIED }
+            }
+            Role::Node { port, ip } => Sender::Node { port, ip },
+            Role::Client { number, .. } => Sender::Client(number),
+            Role::Plain | Role::Registered { .. } => Sender::Client(0),
         };
         Some(Header { proof: shorten(proof), sender })
     }
@@ -192,9 +214,12 @@ impl Datagrams {
         data: &[u8],
         to: SocketAddr,
     ) -> io::Result<usize> {
+        if to.ip().to_canonical().is_multicast() && admission.boundary.is_private() {
+            return Err(needs_public("multicast"));
+        }
         let header = self.header_for(&admission.boundary, to);
-        // Within a local run, replies to a registered socket always have a proof, so thousands of instances need no tables.
-        let expects_proof = header.is_some() && matches!(self.role, Role::Registered { .. });
+        // Members' replies have a proof too, except to a local run's clients, so thousands of instances need no tables.
+        let expects_proof = header.is_some() && !matches!(self.role, Role::Plain);
         if matches!(self.unproven, Unproven::Contacted | Unproven::LocalOrContacted) && !expects_proof {
             if self.contacted.len() >= MAX_ADDRESSES {
                 self.contacted.clear();
@@ -220,34 +245,31 @@ impl Datagrams {
     /// Returns the sender of a datagram that starts with a member's header.
     fn identify(&mut self, boundary: &Boundary, datagram: &[u8], source: SocketAddr) -> Option<SocketAddr> {
         let header = Header::read(datagram);
-        match (&mut self.role, boundary) {
+        let (perimeter, port, reply_proof) = match (&self.role, boundary) {
             (Role::Registered { .. }, Boundary::Run(run)) => {
-                is_same(&header?.proof, &shorten(*run.key())).then_some(source)
+                return is_same(&header?.proof, &shorten(*run.key())).then_some(source);
             }
-            (Role::Client { proof, .. }, _) => {
-                Some(header.filter(|header| is_same(&header.proof, proof))?.sender.address(source))
+            (Role::Node { port, .. }, Boundary::Job(perimeter)) => (perimeter, *port, None),
+            (Role::Client { port, proof, .. }, Boundary::Job(perimeter)) => (perimeter, *port, Some(*proof)),
+            _ => return None,
+        };
+        let header = header.filter(|Header { proof, .. }| {
+            [reply_proof, self.accepted].iter().flatten().any(|known| is_same(proof, known))
+                || perimeter.is_short_proof(proof, port)
+        });
+        let Some(Header { proof, sender }) = header else {
+            // An outsider may have got the port of a client that is gone.
+            self.clients.remove(&source);
+            return None;
+        };
+        self.accepted = Some(proof);
+        if let Sender::Client(number) = sender {
+            if self.clients.len() >= MAX_ADDRESSES {
+                self.clients.clear();
             }
-            (Role::Node { port, accepted, clients, .. }, Boundary::Job(perimeter)) => {
-                let header = header.filter(|Header { proof, .. }| {
-                    accepted.is_some_and(|known| is_same(proof, &known))
-                        || perimeter.is_short_proof(proof, *port)
-                });
-                let Some(Header { proof, sender }) = header else {
-                    // An outsider may have got the port of a client that is gone.
-                    clients.remove(&source);
-                    return None;
-                };
-                *accepted = Some(proof);
-                if let Sender::Client(number) = sender {
-                    if clients.len() >= MAX_ADDRESSES {
-                        clients.clear();
-                    }
-                    clients.insert(source, number);
-                }
-                Some(sender.address(source))
-            }
-            _ => None,
+            self.clients.insert(source, number);
         }
+        Some(sender.address(source))
     }
 
     fn admits_unproven(&self, source: SocketAddr) -> bool {
@@ -273,6 +295,9 @@ impl Datagrams {
         flags: RecvFlags,
     ) -> io::Result<(usize, SocketAddr)> {
         let Admission { boundary, scratch, has_ignored_outsiders, .. } = admission;
+        if let Role::Client { port: port @ 0, .. } = &mut self.role {
+            *port = inet(Some(net::getsockname(fd)?))?.port();
+        }
         let room = scratch.len().min(HEADER_BYTES + buffer.len());
         for _ in 0..MAX_DROPPED {
             let (length, _, source) = retry(|| net::recvfrom(fd, &mut scratch[..room], flags))?;
@@ -308,7 +333,7 @@ mod tests {
     use splay_model::seed::SplitMix64;
 
     use super::*;
-    use crate::real::perimeter::{Perimeter, PerimeterConfig};
+    use crate::real::perimeter::PerimeterConfig;
 
     const NODES: [&str; 2] = ["192.0.2.1:22010", "192.0.2.2:22010"];
 
@@ -326,7 +351,7 @@ mod tests {
             perimeter.set_nodes(&nodes, &[&nodes[own]]);
             let boundary = Boundary::Job(Arc::new(perimeter));
             let (mut socket, unused) = (Datagrams::new(&boundary), UdpSocket::bind("127.0.0.1:0").unwrap());
-            socket.set_role(&boundary, unused.as_fd(), (Ipv4Addr::UNSPECIFIED, port).into(), false).unwrap();
+            socket.set_role(&boundary, unused.as_fd(), (Ipv4Addr::UNSPECIFIED, port).into(), true).unwrap();
             End(boundary, socket)
         }
 
@@ -344,6 +369,29 @@ mod tests {
         assert_eq!(hex::encode(header.to_bytes()), "45293e31a7a2e137635d55fac0000201");
         assert_eq!(Header::read(&header.to_bytes()), Some(header));
         assert_eq!(header.to_bytes().len() + MAX_PRIVATE_DATAGRAM_BYTES, 65_507);
+    }
+
+    #[test]
+    fn members_of_a_private_job_reach_an_ephemeral_port_that_has_not_spoken_to_them() {
+        let (to, from) = (address("192.0.2.2:40000"), address("192.0.2.1:50000"));
+        let listener = |own_port| {
+            let mut end = End::new("key", true, 1, 0);
+            let Role::Client { port, .. } = &mut end.1.role else { unreachable!() };
+            *port = own_port;
+            end
+        };
+        assert_eq!(
+            End::new("key", true, 0, 22010).carry(to, &mut listener(40000), from),
+            Some(address(NODES[0]))
+        );
+        let (mut client, mut server) = (End::new("key", true, 0, 0), listener(40000));
+        assert_eq!(client.carry(to, &mut server, from), Some(from));
+        assert_eq!(server.carry(from, &mut client, to), Some(to));
+        assert_eq!(client.carry(to, &mut listener(40001), from), None);
+        assert_eq!(End::new("other", true, 0, 0).carry(to, &mut server, from), None);
+        for service in ["192.0.2.2:53", "192.0.2.3:40000"] {
+            assert_eq!(client.1.header_for(&client.0, address(service)), None, "{service}");
+        }
     }
 
     #[test]

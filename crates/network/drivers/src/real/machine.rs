@@ -24,7 +24,6 @@ use socket_tables::{Binding, SocketTables};
 
 use crate::driver::{Restricted, Transport};
 use crate::real::perimeter::Perimeter;
-use crate::system::addresses;
 use crate::system::port_claims::{PortClaims, Purpose};
 
 /// Asking the kernel about each datagram would take as long as sending it.
@@ -66,7 +65,7 @@ pub struct Machine {
 impl Machine {
     pub fn open() -> io::Result<Machine> {
         Ok(Machine {
-            addresses: addresses::all().into_iter().map(|(_, address)| address).collect(),
+            addresses: if_addrs::get_if_addrs()?.iter().map(if_addrs::Interface::ip).collect(),
             claims: PortClaims::open()?,
             tables: Mutex::new(SocketTables::open()?),
         })
@@ -188,6 +187,12 @@ impl JobMachine {
             return Ok(false);
         }
         Ok(!is_here || self.machine.binding(transport, to.port())? != Binding::AllAddresses)
+    }
+
+    /// False for a UDP port of this machine that no job has claimed.
+    pub(super) fn may_be_job_socket(&self, to: SocketAddr) -> bool {
+        !self.is_here(to.ip().to_canonical())
+            || self.belongs_to_a_job(Transport::Udp, to.port()).is_ok_and(|is_job| is_job)
     }
 
     fn belongs_to_a_job(&self, transport: Transport, port: u16) -> io::Result<bool> {

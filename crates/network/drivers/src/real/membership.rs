@@ -55,8 +55,8 @@ impl Membership {
         let address = match boundary {
             Boundary::Job(job) => {
                 let is_elsewhere = || port != 0 && !job.is_own_port(port) && !job.is_foreign_port(port);
-                if is_udp && self.is_for_members && job.is_private() && is_elsewhere() {
-                    return Err(needs_public("a server outside the instance's --ports"));
+                if is_udp && job.is_private() && is_elsewhere() {
+                    return Err(needs_public("a UDP port outside the instance's --ports"));
                 }
                 asked
             }

@@ -71,6 +71,7 @@ pub struct Perimeter {
     ports_per_node: u16,
     machine_ports: RangeInclusive<u16>,
     ephemeral_ports: Option<RangeInclusive<u16>>,
+    kernel_ports: RangeInclusive<u16>,
     members: RwLock<Members>,
 }
 
@@ -148,6 +149,7 @@ impl Perimeter {
             ports_per_node: config.ports_per_node.max(1),
             ephemeral_ports: replace_ephemeral(&config),
             machine_ports: config.machine_ports,
+            kernel_ports: config.ephemeral_ports,
             members: RwLock::default(),
         }
     }
@@ -210,6 +212,11 @@ impl Perimeter {
     /// Ports for port 0; `None`: those of the kernel are outside of the machine's range.
     pub(crate) fn ephemeral_ports(&self) -> Option<RangeInclusive<u16>> {
         self.ephemeral_ports.clone()
+    }
+
+    /// Whether a socket that asks for port 0 on this machine can get this one.
+    pub(super) fn is_ephemeral(&self, port: u16) -> bool {
+        self.ephemeral_ports.as_ref().unwrap_or(&self.kernel_ports).contains(&port)
     }
 
     /// Returns the address to bind. Behind address translation, that is any address in place of the job's own.
