@@ -138,12 +138,8 @@ pub fn refuse_left_out(path: &Path) -> Result<(), Failure> {
     else {
         return Ok(());
     };
-    let remedy = match left.reason {
-        Reason::Hidden => "give it a visible name",
-        _ => "name it with --file, or in the experiment's `file` or [arguments]",
-    };
     Err(Failure::Usage(format!(
-        "the program uses {}, but --detach left out {} ({}); to send it, {remedy}",
+        "the program uses {}, but --detach left out {} ({}); to send the file, name it with --file or in the experiment",
         absolute.strip_prefix(&working_folder).unwrap_or(path).display(),
         left.path.display(),
         left.reason

@@ -71,7 +71,7 @@ impl SharedFiles {
         // A detached command can't tell whether the user's machine has the file.
         if !is_shared && crate::detached_plan::folder().is_some() {
             return Err(Failure::Usage(format!(
-                "--detach: the program uses {}, but only the visible files in the working folder are copied",
+                "--detach: the program uses {}, but only the working folder is copied, without the hidden files that nothing names",
                 name.display()
             )));
         }

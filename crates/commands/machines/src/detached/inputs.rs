@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
 use splay_common::failure::Failure;
@@ -16,17 +15,13 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::detached_plan::{self, Input, Plan};
 
-fn is_copied(path: &Path) -> bool {
-    path.components().all(|part| match part {
-        Component::Normal(name) => !name.as_bytes().starts_with(b"."),
-        part => part == Component::CurDir,
-    })
+fn is_inside(path: &Path) -> bool {
+    path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir))
 }
 
 /// Whether this command is detached, and so can't tell if the user's machine has the file.
 pub fn is_outside_copy(path: &Path) -> bool {
-    let leaves = path.components().any(|part| !matches!(part, Component::Normal(_) | Component::CurDir));
-    detached_plan::folder().is_some() && leaves
+    detached_plan::folder().is_some() && !is_inside(path)
 }
 
 /// The files and folders that the command names or has read, as far as they're in the working folder, and relative to it.
@@ -51,10 +46,10 @@ pub fn check_paths(runs: &Path) -> Result<(), Failure> {
         std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
     let named = words.iter().map(|word| Path::new(word.split_once('=').map_or(&**word, |(_, value)| value)));
     let mut paths = named.filter(|path| path.file_name().is_some() && path.exists()).chain([runs]);
-    match paths.find(|path| !is_copied(path)) {
+    match paths.find(|path| !is_inside(path)) {
         None => Ok(()),
         Some(path) => Err(Failure::Usage(format!(
-            "--detach copies only the visible files in the working folder, so {} has to be a relative path within it",
+            "--detach copies only the working folder, so {} has to be a relative path within it",
             path.display()
         ))),
     }
@@ -66,10 +61,10 @@ pub fn unsent_variables() -> BTreeSet<String> {
 }
 
 /// Skips the paths that name nothing on this machine. A word such as `target` can match an excluded folder by coincidence, so
-/// folders only count if they're hidden or outside the working folder.
+/// folders only count if they're outside the working folder.
 pub fn describe_all(paths: &BTreeSet<PathBuf>) -> Vec<Input> {
     let named =
-        paths.iter().filter(|path| path.file_name().is_some() && (path.is_file() || !is_copied(path)));
+        paths.iter().filter(|path| path.file_name().is_some() && (path.is_file() || !is_inside(path)));
     named.filter_map(|path| describe(path).ok()).collect()
 }
 

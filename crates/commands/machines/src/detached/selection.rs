@@ -68,20 +68,16 @@ impl Chooser<'_> {
             if path == self.runs || !(on_disk.is_file() || on_disk.is_dir()) {
                 continue;
             }
-            let reason = self.reason_against(&path)?.into_iter().chain(inherited).max();
-            // A word such as `testbed` can name a folder by coincidence, so a testbed's keys have to be named one by one.
-            let is_named = self.needed.contains(&path) && on_disk.is_file();
-            let is_in_named_folder = path.ancestors().any(|above| self.needed.contains(above));
-            let reason = match reason {
-                Some(Reason::Hidden) => reason,
-                _ if is_named => None,
-                Some(Reason::Testbed) => reason,
-                _ if is_in_named_folder => None,
-                _ => reason,
+            let reason = match self.needed.contains(&path) {
+                true if on_disk.is_file() => None,
+                true => {
+                    self.reason_against(&path)?.max(inherited.filter(|reason| *reason == Reason::Testbed))
+                }
+                false => self.reason_against(&path)?.max(inherited),
             };
             let holds_needed = self.needed.iter().any(|needed| *needed != path && needed.starts_with(&path));
             match reason {
-                Some(reason) if reason == Reason::Hidden || !holds_needed => {
+                Some(reason) if !holds_needed => {
                     selection.left_out.push(LeftOut { path: path.into(), reason });
                 }
                 _ if on_disk.is_dir() => {
@@ -95,23 +91,23 @@ impl Chooser<'_> {
         Ok(())
     }
 
+    /// A word such as `testbed` or `target` can name a folder by coincidence, so the files of such folders have to be named one by one.
     fn reason_against(&self, path: &Path) -> io::Result<Option<Reason>> {
         let on_disk = self.root.join(path);
-        if is_hidden(path) {
-            return Ok(Some(Reason::Hidden));
-        }
-        let mut reason = reason_of(&on_disk)?;
+        let mut reasons = vec![reason_of(&on_disk)?, is_hidden(path).then_some(Reason::Hidden)];
         if on_disk.is_symlink() {
             let target = on_disk.canonicalize()?;
-            if !target.starts_with(&self.root) {
-                reason = reason.max(Some(Reason::Link));
-            }
+            reasons.push((!target.starts_with(&self.root)).then_some(Reason::Link));
             for above in target.ancestors().take_while(|above| !self.root.starts_with(above)) {
-                let hidden = is_hidden(above).then_some(Reason::Link);
-                reason = reason.max(reason_of(above)?).max(hidden);
+                reasons.extend([reason_of(above)?, is_hidden(above).then_some(Reason::Link)]);
             }
         }
-        Ok(reason)
+        let counts = |reason: &Reason| match reason {
+            Reason::OwnerOnly => !path.ancestors().any(|above| self.needed.contains(above)),
+            Reason::Link | Reason::Hidden => !self.needed.contains(path),
+            Reason::Cache | Reason::Store | Reason::Testbed => true,
+        };
+        Ok(reasons.into_iter().flatten().filter(counts).max())
     }
 
     fn refuse_loop(&self, folder: &Path) -> io::Result<()> {
@@ -234,10 +230,10 @@ mod tests {
     fn what_is_needed_goes_without_its_neighbours() {
         let files =
             ["a.lua", "token", "lib/b.lua", "lib/notes", "data/x/1", "../shared/c.lua", "../shared/key"];
-        let home = home(&files, &[("shared", "../shared")], true);
+        let home = home(&files, &[("shared", "../shared"), ("data/id", "../../shared/key")], true);
         let (sent, left) = chosen(&home, &["a.lua", "lib/b.lua", "data", "shared/c.lua"]);
         assert_eq!(sent, "a.lua data data/x data/x/1 lib lib/b.lua shared shared/c.lua");
-        assert_eq!(left, "lib/notes:OwnerOnly shared/key:Link token:OwnerOnly");
+        assert_eq!(left, "data/id:Link lib/notes:OwnerOnly shared/key:Link token:OwnerOnly");
     }
 
     #[test]
@@ -246,6 +242,14 @@ mod tests {
         assert_eq!(chosen(&home, &["testbed"]), (String::new(), "testbed:Testbed".to_owned()));
         let (sent, left) = chosen(&home, &["testbed/controller.log"]);
         assert_eq!((&*sent, &*left), ("testbed testbed/controller.log", "testbed/controller:Testbed"));
+    }
+
+    #[test]
+    fn a_hidden_file_or_a_link_goes_if_it_is_named_but_a_cache_does_not() {
+        let home =
+            home(&[".settings", "../traces/day", "target/CACHEDIR.TAG"], &[("traces", "../traces")], false);
+        let (sent, left) = chosen(&home, &[".settings", "traces", "target"]);
+        assert_eq!((&*sent, &*left), (".settings traces traces/day", "target:Cache"));
     }
 
     #[test]

@@ -150,13 +150,11 @@ fn pack(command: &Detached<'_>, working_folder: &Path, packed: &Path) -> std::io
     let needed = inputs::needed(&command.named, working_folder);
     let selection = selection::select(working_folder, plain(command.runs), &needed)?;
     archive::pack_inputs(&selection.sent, &command.stored, packed)?;
-    let mut names = Vec::new();
-    for LeftOut { path, reason } in &selection.left_out {
-        // Nearly every folder has some of these.
-        if !matches!(reason, Reason::Hidden | Reason::Cache) {
-            names.push(format!("{} ({reason})", path.display()));
-        }
-    }
+    let mut left_out: Vec<&LeftOut> = selection.left_out.iter().collect();
+    // Nearly every folder has some of these, so they come last.
+    left_out.sort_by_key(|left| matches!(left.reason, Reason::Hidden | Reason::Cache));
+    let mut names: Vec<String> =
+        left_out.iter().map(|left| format!("{} ({})", left.path.display(), left.reason)).collect();
     if names.len() > NAMED_PATHS {
         let others = names.split_off(NAMED_PATHS).len();
         names.push(format!("and {others} more"));
