@@ -386,6 +386,12 @@ fn set_password(options: &CommonOptions, name: &str, from_input: bool) -> anyhow
     let (password, generated) = password(from_input)?;
     runtime()?.block_on(async {
         let store = open(&config).await?;
+        // A controller only stores its first administrator after it has printed the password.
+        if name == "admin"
+            && let Some((admin, _)) = server::first_admin(&store).await?
+        {
+            store.add_user(&admin).await?;
+        }
         if store.user(name).await?.is_none() {
             bail!("there is no user `{name}`");
         }

@@ -104,7 +104,7 @@ impl RunningController {
             && !self.store.add_user(admin).await?
         {
             tracing::warn!(
-                "another controller has just created `admin`, so use the password that it printed"
+                "another controller or command has just created `admin`, so use the password that it set"
             );
         }
         let accepting = tokio::spawn(self.accept);
@@ -379,7 +379,7 @@ impl ControllerNode {
 }
 
 /// Makes up the user `admin` and its password, if the controller has no administrator.
-async fn first_admin(store: &Store) -> Result<Option<(UserRow, String)>, StoreError> {
+pub async fn first_admin(store: &Store) -> Result<Option<(UserRow, String)>, StoreError> {
     if store.users().await?.iter().any(|row| row.user.role == Role::Admin || row.user.name == "admin") {
         return Ok(None);
     }

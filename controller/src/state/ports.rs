@@ -21,7 +21,7 @@ fn overlap(one: (u16, u16), other: (u16, u16)) -> bool {
 impl State {
     /// Takes the ports that a splayd has reserved for a job's seats.
     pub(super) fn accept_ports(&mut self, splayd: &str, id: &str, seats: Vec<SeatPorts>) {
-        let taken = self.ports_of_namesakes(splayd);
+        let mut taken = self.ports_of_namesakes(splayd);
         let job = self.jobs.get_mut(id).expect("looked up by the caller");
         let host = job.hosts.get_mut(splayd).expect("looked up by the caller");
         let count = job.spec.submission.limits.ports;
@@ -45,6 +45,13 @@ impl State {
             host.phase = HostPhase::Deployed;
         }
         if !refused.is_empty() {
+            // Otherwise the splayd could keep offering ports that these seats were refused before.
+            for (seat, port) in &job.refused_ports {
+                if refused.iter().any(|moved| moved.seat == *seat) {
+                    taken.push((*port, last_port(*port, count)));
+                }
+            }
+            let taken = joined(taken);
             self.send(splayd, ToSplayd::MoveSeats(MoveSeats { job: id.to_owned(), seats: refused, taken }));
         }
     }
@@ -70,14 +77,19 @@ impl State {
                 }
             }
         }
-        ranges.sort_unstable();
-        ranges.dedup_by(|next, before| {
-            let is_joined = next.0 <= before.1.saturating_add(1);
-            if is_joined {
-                before.1 = before.1.max(next.1);
-            }
-            is_joined
-        });
-        ranges
+        joined(ranges)
     }
+}
+
+/// Sorts ranges of ports, and joins those that touch.
+fn joined(mut ranges: Vec<(u16, u16)>) -> Vec<(u16, u16)> {
+    ranges.sort_unstable();
+    ranges.dedup_by(|next, before| {
+        let is_joined = next.0 <= before.1.saturating_add(1);
+        if is_joined {
+            before.1 = before.1.max(next.1);
+        }
+        is_joined
+    });
+    ranges
 }

@@ -331,7 +331,7 @@ fn positions_follow_placement_and_not_speed() {
     order.sort();
     let answer = |sim: &mut Simulation, index: usize| {
         let (seat, splayd) = order[index].clone();
-        let seats = vec![SeatPorts { seat, port: 22000 }];
+        let seats = vec![SeatPorts { seat, port: 22000 + seat as u16 }];
         let now = sim.now;
         sim.report(&splayd, now, Event::Deployed(Deployed { job: "j".into(), seats }));
     };
