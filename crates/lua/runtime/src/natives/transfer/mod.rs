@@ -77,7 +77,10 @@ fn with_sender<T>(cx: &Ctx, event: impl FnOnce(&mut Sender, Nanos) -> T) -> T {
                 cx.count_message();
                 cx.count_dequeued(kind, bytes, Dequeued::Written);
             }
-            Action::Dropped(bytes) => cx.count_dequeued(kind, bytes, Dequeued::Dropped),
+            Action::Dropped(bytes) => {
+                cx.count_dequeued(kind, bytes, Dequeued::Dropped);
+                note_unsent(cx, kind);
+            }
             Action::Abandoned => note_abandoned(cx),
         }
     }
@@ -136,6 +139,7 @@ pub(super) fn start(cx: &Ctx, order: Order) {
             return sender.start(now, order);
         }
         cx.kinds.count_dropped(kind);
+        note_unsent(cx, kind);
         if is_answering {
             let mebibytes = MAX_QUEUED_BYTES >> 20;
             cx.warn_of_layer(format!(
@@ -238,6 +242,16 @@ fn confirm(cx: &Ctx) {
     for (id, socket, to) in transfers.unconfirmed.borrow_mut().drain(..) {
         send(cx, socket, Some(Kind::RECEIPT), &transfers.receiver.borrow().receipt(id, None), to);
     }
+}
+
+fn note_unsent(cx: &Ctx, kind: Kind) {
+    let name = cx.totals.kinds.borrow().name(kind).to_owned();
+    cx.depart(&format!("unsent {name}"), || {
+        let text = format!(
+            "large messages of the kind `{name}` were dropped, because their receivers didn't confirm their parts or their senders stopped"
+        );
+        Departure::note(Cause::Program, text).of_kind(DepartureKind::DroppedMessages)
+    });
 }
 
 fn note_abandoned(cx: &Ctx) {
