@@ -197,7 +197,10 @@ fn the_key_jit_turns_the_compiler_of_a_simulation_on_or_off() {
 
 #[test]
 fn a_warning_of_a_run_reaches_the_report() {
-    let workspace = measuring("1 << 2", "seeds = '1-2'\ninstances = 2");
+    let workspace = measuring(
+        "1",
+        "seeds = '1-2'\ninstances = 2\nfor = '2s'\nfaults = 'at 0s pause {2} for 0.1s; at 9s crash {1}'",
+    );
     let outcome = experiment(&workspace, &["run", "e.toml"]).ended(0);
     says(&outcome, "warning in 2 runs: ");
     assert!(workspace.read("runs/experiments/e/report.html").contains("warning in 2 runs: "));

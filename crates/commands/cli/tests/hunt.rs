@@ -103,7 +103,7 @@ fn a_hunt_without_a_violation_says_what_it_covered() {
 }
 
 #[test]
-fn a_hunt_reports_errors_and_counts_only_faults_with_an_effect() {
+fn a_hunt_reports_errors_and_counts_its_faults() {
     let workspace = Workspace::with(
         r#"require "splay.base"
         require "splay.check".always("true", function() return true end)
@@ -117,7 +117,7 @@ fn a_hunt_reports_errors_and_counts_only_faults_with_an_effect() {
         Outcome::of(workspace.splay(&["hunt", "app.lua", "-n3", "--kinds=restart", "--count=4"])).ended(1);
     assert!(restarts.err.contains("violated: no instance fails: app.lua:3: started late"), "{restarts:#?}");
     let disks = hunt(&["--kinds=disk", "--count=4"]);
-    assert!(disks.contains("; no faults") && !disks.contains("fails in"), "{disks}");
+    assert!(disks.contains("; runs with ") && !disks.contains("fails in"), "{disks}");
     assert!(hunt(&["--kinds=disk", "--count=4", "--sandbox"]).contains("; runs with "));
     // Each run has them with the probability 1/2; the range is three standard deviations.
     workspace.write("app.lua", &workspace.read("app.lua").replace("misc.time() == job.started", "true"));

@@ -69,7 +69,7 @@ fn several_seeds_that_hash_the_same_addresses_get_a_note() {
 #[test]
 fn one_seed_and_varied_addresses_get_no_note() {
     let workspace = Workspace::with("print(require('splay.dht').id(job.me))");
-    for options in ["--seed 2", "--seeds 2", "--seeds 1-2 --vary-addresses"] {
+    for options in ["--seed 2", "--seeds 2-2", "--seeds 1-2 --vary-addresses"] {
         let said = splay(&workspace, &format!("sim app.lua -n 2 {options}")).err;
         assert!(!said.contains("hash"), "{options}: {said}");
     }

@@ -247,27 +247,28 @@ fn requiring_socket_sets_the_global() {
 }
 
 #[test]
-fn identifiers_of_mixed_types_get_a_warning() {
-    for (call, warns) in
+fn identifiers_of_mixed_types_are_refused() {
+    for (call, is_refused) in
         [("distance(5, '0010', 16)", true), ("xor(5, '0010')", true), ("distance(5, 16, 16)", false)]
     {
         let workspace = Workspace::with(&format!("require('splay.dht').{call}"));
-        let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-q"])).ended(0);
-        assert_eq!(outcome.err.contains("read the string as decimal"), warns, "{call}: {outcome:?}");
+        let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-q"])).ended(is_refused.into());
+        assert_eq!(outcome.err.contains("a number and another a string"), is_refused, "{call}: {outcome:?}");
     }
 }
 
 #[test]
 fn one_warning_of_a_library_does_not_hide_another() {
     let workspace = Workspace::with(
-        "require 'splay.base' require('splay.dht').xor(5, '0010')
+        "require 'splay.base'
          local check = require 'splay.check'
+         check.expose(function() return 1 end)
          check.expose(function() return setmetatable({}, { __newindex = {} }) end)
          check.global('anything', function() return true end)
          events.run(function() events.sleep(1) end)",
     );
     let outcome = Outcome::of(workspace.splay(&["sim", "app.lua", "-n", "2", "-q"])).ended(0);
-    for warning in ["read the string as decimal", "checks see only plain data"] {
+    for warning in ["hides an earlier one", "checks see only plain data"] {
         assert!(outcome.err.contains(warning), "{outcome:?}");
     }
 }

@@ -359,7 +359,8 @@ fn the_bytes_of_a_batch_are_a_setting() {
     let workspace = Workspace::with(LOG);
     for protocol in ["pbft", "hotstuff"] {
         let count = |bytes: u32| -> u32 {
-            let settings = format!("{protocol}.timeout=100 {protocol}.batch_bytes={bytes} pbft.window=4");
+            let window = if protocol == "pbft" { " pbft.window=4" } else { "" };
+            let settings = format!("{protocol}.timeout=100 {protocol}.batch_bytes={bytes}{window}");
             let command =
                 format!("sim app.lua -n 5 --seed 1 --latency 500ms -- {protocol} 0 5000 40 0 {settings}");
             let out = splay(&workspace, &command).ended(0).out;

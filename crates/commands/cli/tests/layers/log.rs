@@ -185,7 +185,7 @@ fn the_bench_names_the_parameters_that_a_slow_network_needs() {
 #[test]
 fn replicas_and_clients_that_have_not_joined_are_reported() {
     let workspace = bench("raft");
-    workspace.write("churn", "at 1h increase 3");
+    workspace.write("churn", "at 0.9s leave 1\nat 1h increase 3");
     let outcome = sim(&workspace, "-n3 --churn=churn --for=1s");
     for text in ["not all of the 4 replicas are running", "on nodes that haven't joined"] {
         assert!(outcome.err.contains(text), "{outcome:#?}");

@@ -61,7 +61,8 @@ fn a_fault_selects_a_layer_or_one_of_its_kinds() {
     );
     for (selected, answers) in [("second", "a! nil"), ("second.say", "a! b!")] {
         workspace.write("f.faults", &format!("at 0s loss 100% only {selected}\n"));
-        let outcome = sim(&workspace, &["-n2", "--faults=f.faults"]).ended(0);
+        let outcome = sim(&workspace, &["-n2", "--faults=f.faults"]).ended(16);
+        assert!(outcome.err.contains("took reliable links"), "{outcome:#?}");
         assert_eq!(outcome.lines()[0], format!("{answers}; echo datagram, echo link, second link"));
     }
 }

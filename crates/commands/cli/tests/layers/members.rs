@@ -100,7 +100,7 @@ fn gossipsub_finds_the_few_subscribers_of_a_topic_over_stable_neighbours() {
 fn a_run_records_the_settings_which_depend_only_on_the_live_nodes() {
     let workspace =
         Workspace::with("require 'splay.base' require('scribe').start { leafs = 8 } events.run()");
-    workspace.write("churn", "at 0s set replacement ratio 100%\nfrom 30s to 12h const churn 10 per 1m");
+    workspace.write("churn", "at 0s set replacement ratio 100%\nfrom 8s to 12h const churn 10 per 1m");
     splay(&workspace, "sim app.lua -n 5 --churn churn --for 9s -- scribe.timeout=4 pastry.leafs=4").ended(0);
     let layers = &workspace.summary()["layers"];
     let [pastry, scribe] = [0, 1].map(|index| &layers[index]["settings"]);

@@ -314,7 +314,7 @@ fn a_last_message_that_fits_a_datagram_leaves_before_its_sender() {
         ));
         let outcome = splay(&workspace, "sim app.lua -n2 --for=1m").ended(0);
         assert!(
-            outcome.lines() == ["60000", "50000"] && outcome.err.contains("1 last.words"),
+            outcome.lines() == ["60000", "50000"] && outcome.err.contains("`last.words` were dropped"),
             "{outcome:#?}"
         );
     }

@@ -49,7 +49,7 @@ fn a_sweep_gets_what_it_declares_and_fails_on_anything_else() {
         &workspace,
         &format!(
             r#"umask 077; {STUDY}
-            echo 'at 1h crash node 1' >late.faults
+            echo 'at 0s loss 1%' >late.faults
             printf 'app = "app.lua"\nseeds = "1-2"\nfaults = "late.faults"\narguments.file = "named"\n' >e.toml
             splay experiment run e.toml --on ssh:a --detach
             if grep -r unnamed-5d1e ../host; then exit 1; fi

@@ -59,14 +59,14 @@ const SCENES: [(&str, &str, &str); 14] = [
     ("`splay run`: calls, messages and the store", "splay run node.lua --attach", "serving"),
     ("`splay run`: the program's own sockets", "splay run web.lua", "serving"),
     ("`splay lua`", "splay lua node.lua", "serving"),
-    ("`splay up`, and its jobs", "splay up -n 1 --exec splay submit node.lua --etcd --wait", "serving"),
+    ("a testbed, and its jobs", "splay up -n 1 --exec splay submit node.lua --etcd --wait", "serving"),
     ("`--on`, with or without `--detach`", "splay run node.lua -n 1 --on ssh:a", "serving"),
     (
         "`--on`, with or without `--detach`",
         "splay run node.lua -n 1 --on ssh:a --detach; splay follow",
         "serving",
     ),
-    ("a permanent testbed, and its jobs", PERMANENT_TESTBED, "serving"),
+    ("a testbed, and its jobs", PERMANENT_TESTBED, "serving"),
     (
         "the trace viewer",
         "splay sim node.lua --for 1s --record a.rec >/dev/null; splay replay a.rec --page",

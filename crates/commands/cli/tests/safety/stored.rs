@@ -88,7 +88,7 @@ fn secrets_appear_only_where_they_must_and_only_their_owner_can_read_them() {
             let content = String::from_utf8_lossy(&std::fs::read(path).unwrap()).into_owned();
             // Results that the user has fetched follow the umask, like any output.
             let is_own = ["study/runs/", "processes", "job"].iter().any(|own| name.starts_with(own))
-                || name.ends_with(".lua") && name.starts_with("study/");
+                || name.starts_with("study/") && (name.ends_with(".lua") || name.ends_with(".toml"));
             if is_open && !is_own {
                 wrong.insert(format!("everybody can read {name}"));
             }

@@ -106,7 +106,7 @@ fn splitting_a_rate_rule_changes_nothing() {
             whole,
             "seed {seed}: {fault} {options:?} {other}"
         );
-        changed += usize::from(run(&[]) != whole);
+        changed += usize::from(run(&[(40_000_000, 41_000_000)]) != whole);
     }
     assert_eq!(changed, 16);
 }
@@ -280,7 +280,7 @@ fn no_built_in_delay_exceeds_the_latency() {
         events.run()",
     );
     workspace.write("net.gml", &leaf_spine(2, 2, 1e6, 1.0));
-    workspace.write("net.csv", "0,0.008\n0.008,0\n");
+    workspace.write("net.csv", "# unit ms\n0,0.008\n0.008,0\n");
     for (options, expected) in [
         ("-n 2 --latency 5us", [5.0, 5.0]),
         ("-n 2 --latency 5us --loss 0.0001%", [5.0, 5.0]),

@@ -227,17 +227,15 @@ fn a_queue_needs_a_bandwidth() {
     let workspace = Workspace::with("");
     workspace.write("e.toml", "app = 'app.lua'\nqueueing = 'fifo'");
     workspace.write("limited.toml", "app = 'app.lua'\nqueueing = 'fifo'\nbandwidth = '1Mbps'");
-    for (command, warns) in [
+    for (command, is_refused) in [
         ("experiment run limited.toml", false),
         ("sim app.lua --queueing fifo", true),
         ("experiment run e.toml", true),
         ("sim app.lua --queueing fifo --bandwidth 1Mbps", false),
     ] {
-        assert_eq!(
-            splay(&workspace, command, &[]).ended(0).err.contains("add --bandwidth"),
-            warns,
-            "{command}"
-        );
+        let outcome = splay(&workspace, command, &[]);
+        assert_eq!(outcome.err.contains("only apply to links with a bandwidth"), is_refused, "{outcome:#?}");
+        assert_eq!(outcome.status != Some(0), is_refused, "{outcome:#?}");
     }
 }
 
