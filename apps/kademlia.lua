@@ -265,8 +265,7 @@ function M.new(settings)
   -- An identifier that has a prefix of exactly this length in common with n.id.
   local function random_id_at(index)
     local digits, id = math.floor(index / 4), nil
-    local own = n.id:sub(1, digits + 1)
-    repeat id = n.id:sub(1, digits) .. dht.random_id(4) until dht.common_bits(own, id) == index
+    repeat id = n.id:sub(1, digits) .. dht.random_id(4) until dht.common_bits(n.id, id) == index
     return id .. dht.random_id(156 - 4 * digits)
   end
 

@@ -340,11 +340,11 @@ function M.common_digits(a, b, bits)
     if type(a) ~= type(b) then reject(bits, a, b) end
     a, b = digits_of(a, bits), digits_of(b, bits)
   end
-  if #a ~= #b then reject(bits, a, b) end
   return common_digits(a, b)
 end
 
---- Returns the number of leading bits that two identifiers have in common.
+--- Returns the number of leading bits that two identifiers have in common. One may be just the
+--- first digits of an identifier.
 ---
 --- `dht.common_bits("a93e", "a97e")  --> 9`
 --- `dht.common_bits(5, 4, 10)  --> 9`
@@ -360,7 +360,6 @@ function M.common_bits(a, b, bits)
     a, b = digits_of(a, bits), digits_of(b, bits)
     if is_same_number then return bits end -- without the padding
   end
-  if #a ~= #b then reject(bits, a, b) end
   local n = common_digits(a, b)
   local x, y = values[byte(a, n + 1)], values[byte(b, n + 1)]
   n = n * 4

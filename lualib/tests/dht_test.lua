@@ -179,7 +179,7 @@ describe("results", function()
     math.randomseed(seed)
     for _ = 1, 300 do
       local a, b = dht.random_id(4 * math.random(12)), dht.random_id(4 * math.random(12))
-      b = (a:sub(1, math.random(0, #a)) .. b:rep(12)):sub(1, #a)
+      b = a:sub(1, math.random(0, #a)) .. b
       local common = 0
       while common < #a and a:byte(common + 1) == b:byte(common + 1) do common = common + 1 end
       expect(dht.common_digits(a, b)).equal(common)
@@ -237,7 +237,9 @@ describe("results", function()
     } do
       expect(function() f(5, "0010", 16) end).errors("a number and another a string")
       expect(function() f("0010", 5, 16) end).errors("a number and another a string")
-      expect(function() f("ff", "000f") end).errors("have %d and %d digits")
+      if f ~= dht.common_digits and f ~= dht.common_bits then
+        expect(function() f("ff", "000f") end).errors("have %d and %d digits")
+      end
       expect(function() f(dht.id "key", 5, 16) end).errors("not an identifier of 16 bits")
       expect(function() f(5, 4, 160) end).errors("1 to 52 bits")
     end
