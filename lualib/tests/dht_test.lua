@@ -233,7 +233,8 @@ describe("results", function()
     local function between(a, b, bits) return dht.between(a, b, b, bits) end
     local function closest(a, b, bits) return dht.closest({ { id = b } }, a, 1, dht.xor, bits) end
     for _, f in ipairs {
-      between, closest, dht.distance, dht.ring_distance, dht.xor, dht.common_digits, dht.common_bits,
+      between, closest, dht.distance, dht.ring_distance, dht.xor,
+      dht.common_digits, dht.common_bits,
     } do
       expect(function() f(5, "0010", 16) end).errors("a number and another a string")
       expect(function() f("0010", 5, 16) end).errors("a number and another a string")

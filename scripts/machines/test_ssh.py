@@ -103,7 +103,9 @@ class Ssh(common.Machines):
     def test_runs_belong_to_the_jump_host_that_an_alias_resolves_to(self):
         self.cluster.write("real.toml", 'app = "step.lua"\nengine = "run"\nseeds = "1"\n')
         for gateway, missing in [("node1", 1), ("node2", 1), ("node1", 0)]:
-            hosts = f"Host gate\n HostName {gateway}\nHost lab\n HostName 127.0.0.1\n HostKeyAlias node1\n ProxyJump gate\n"
+            hosts = (
+                f"Host gate\n HostName {gateway}\nHost lab\n HostName 127.0.0.1\n HostKeyAlias node1\n ProxyJump gate\n"
+            )
             self.cluster.write("config", "Port 23022\nLogLevel ERROR\n" + hosts)
             sweep = self.cluster.run("SPLAY_SSH='ssh -F config' splay experiment run real.toml --on ssh:lab")
             self.assertEqual("0 of them missing" in sweep, missing == 0, sweep)

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2016
+# shellcheck shell=bash disable=SC2009,SC2016,SC2094
 # Runs every command that stores something, for stored.rs. The marks are put together here, so that no script contains one.
 # `photograph NAME` copies everything with its modes, and lists the command lines of the processes that SPLAY has started.
 mark() { echo "mark-$1-7c41"; }

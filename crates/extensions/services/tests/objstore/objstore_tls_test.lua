@@ -36,7 +36,8 @@ describe("a store over TLS", function()
     local connect = serving(26941, objstore.open(), { secret = "s3" })
     local trust = { ca = identity.authority }
     expect(connect(trust, "s3"):create("o")).is_true()
-    expect({ connect(trust):create("o") }).same { nil, "the store asks for a secret (see --secret-file)", 13 }
+    expect({ connect(trust):create("o") })
+      .same { nil, "the store asks for a secret (see --secret-file)", 13 }
     expect({ connect(trust, "no"):create("o") }).same { nil, "the store there has another secret" }
   end)
 
