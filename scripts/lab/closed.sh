@@ -37,7 +37,7 @@ closed_attack() { # public job, private job
   says '^public ' admin job "$1" || fail "the job does not show that it is public"
   found=$(closed_try "$1" 20)
   [ "$(closed_count 'sum 3, key nil, own all, others none$' <<<"$found")" = 3 ] || fail "bob reaches this of a public job: $found"
-  found=$(closed_try "$2" 0.4)
+  found=$(closed_try "$2" 0.4) || fail "bob's job has failed: $found"
   [ "$(closed_count ': closed$' <<<"$found")" = 6 ] || fail "bob reaches this of a private job: $found"
   machine=$(admin job "$1" --json | jq -r '.members[0].splayd')
   read -ra ports < <(admin node "$machine" --json | jq -r '.ports | join(" ")')
