@@ -27,7 +27,7 @@ closed_serves() { [ "$(as ann splay logs "$1" --kind out | closed_count 'udp: op
 closed_try() { # job, timeout
   local node
   read -ra node < <(admin job "$1" --json | jq -r '.members[0] | "\(.ip) \(.port)"')
-  as bob splay submit "$closed_programs/neighbour.lua" --wait --factor 1 --env END=yes -- try "${node[@]}" "$2" 2>&1
+  as bob splay submit "$closed_programs/neighbour.lua" --public --wait --factor 1 --env END=yes -- try "${node[@]}" "$2" 2>&1
 }
 
 closed_attack() { # public job, private job
@@ -41,7 +41,7 @@ closed_attack() { # public job, private job
   [ "$(closed_count ': closed$' <<<"$found")" = 6 ] || fail "bob reaches this of a private job: $found"
   machine=$(admin job "$1" --json | jq -r '.members[0].splayd')
   read -ra ports < <(admin node "$machine" --json | jq -r '.ports | join(" ")')
-  found=$(as bob splay submit "$closed_programs/ports.lua" --wait --factor 1 --splayd "$machine" -- "${ports[@]}" 2>&1)
+  found=$(as bob splay submit "$closed_programs/ports.lua" --public --wait --factor 1 --splayd "$machine" -- "${ports[@]}" 2>&1)
   [ "$(closed_count 'takes 0$' <<<"$found")" = 6 ] || fail "bob takes ports of the range: $found"
   admin job "$2" --json | jq -e '.running == 2' >/dev/null || fail "ann's job was over before bob's attempts"
 }
