@@ -37,6 +37,11 @@ pub async fn back_up(config: &Config, file: &Path, with_results: bool) -> anyhow
     if config.database.is_some() {
         bail!("the database is not in the data folder: back it up with its own tools, such as pg_dump");
     }
+    if with_results && config.results.as_ref().is_some_and(|results| *results != config.data.join(RESULTS)) {
+        bail!(
+            "the results are not in the data folder: copy their folder yourself, and pass --without-results"
+        );
+    }
     if !config.data.join(DATABASE).exists() {
         bail!("{}: no controller has been started with this data folder", config.data.display());
     }

@@ -137,6 +137,8 @@ async fn a_backup_and_a_restore_touch_only_their_own_files_and_keep_them_private
     assert_eq!(names(&shared), ["lab.database", "lab.partial", "lab.tar"]);
     let over_itself = controller(&["backup", &old.join("controller.db").display().to_string()], &old);
     assert!(text(&over_itself.stderr).contains("is part of the controller's data"), "{over_itself:?}");
+    let incomplete = controller(&["backup", &file, "--results", &shared.display().to_string()], &old);
+    assert!(text(&incomplete.stderr).contains("pass --without-results"), "{incomplete:?}");
 
     let refused = controller(&["restore", &file], &new);
     assert!(text(&refused.stderr).contains("url is in the way"), "{refused:?}");
