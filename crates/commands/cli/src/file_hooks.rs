@@ -10,7 +10,7 @@ use std::sync::{LazyLock, Once};
 
 use libc::{AT_FDCWD, FILE, mode_t};
 use splay_drivers::system::refused_writes;
-use splay_engines::run::held_appends;
+use splay_engines::held_appends;
 use splay_files::{Use, shell, snapshot, uses};
 use splay_reporters::warnings::warn;
 use splay_runtime::c_modules;
@@ -97,9 +97,7 @@ unsafe fn note_and_redirect(
 unsafe fn note_command(command: *const c_char) -> Name {
     // SAFETY: as promised by the caller.
     let text = unsafe { bytes(command) };
-    for word in shell::words_of(text) {
-        held_appends::redirect(word, Use::Command);
-    }
+    held_appends::lend_all();
     shell::begin_command(text);
     let adapted = Ctx::with_running(|cx| cx.disk()?.own_folder.as_ref()?.adapt_command(text));
     let Some(adapted) = adapted.flatten().filter(|_| !command.is_null()) else { return Name::Given(command) };
@@ -198,13 +196,15 @@ unsafe extern "C" fn splay_fopen(name: *const c_char, mode: *const c_char) -> *m
     // SAFETY: the arguments are those of `fopen`.
     unsafe {
         let (path, file_use) = (Path::new(OsStr::from_bytes(bytes(name))), use_of_mode(bytes(mode)));
-        let copy = match (bytes(mode).first(), file_use) {
-            (Some(b'a'), Use::Write) => held_appends::append(path),
-            (Some(b'w'), Use::Write) => held_appends::create(path),
+        let appends = bytes(mode).starts_with(b"a");
+        let copy = match file_use {
+            _ if appends => held_appends::append(path, file_use == Use::Update),
+            Use::Write => held_appends::create(path),
             _ => None,
         };
         let name = match &copy {
             Some(copy) => note_and_redirect(name, file_use, |_| copy.clone().into()),
+            None if appends => note_and_redirect(name, file_use, |path| snapshot::redirect(path, file_use)),
             None => note(name, file_use),
         };
         let stream = call_original!(
@@ -308,6 +308,8 @@ unsafe extern "C" fn splay_popen(command: *const c_char, mode: *const c_char) ->
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn splay_pclose(pipe: *mut FILE) -> c_int {
+    // The command may only start its work now that its input ends.
+    held_appends::lend_all();
     // SAFETY: the argument is that of `pclose`.
     let status = unsafe { call_original!(c"pclose", unsafe extern "C" fn(*mut FILE) -> c_int, pipe) };
     end_command();

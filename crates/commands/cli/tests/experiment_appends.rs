@@ -158,6 +158,9 @@ fn a_real_run_that_does_more_than_append_gets_the_real_file() {
     for (step, name, expected) in [
         ("assert(io.open 'log':read '*a' == 'old\\na\\n')", "log", "old\na\nb\n"),
         ("assert(io.popen 'cat log':read '*a' == 'old\\na\\n')", "log", "old\na\nb\n"),
+        ("assert(io.popen 'cat l$(echo og)':read '*a' == 'old\\na\\n')", "log", "old\na\nb\n"),
+        ("os.execute 'echo x >> l*g'", "log", "old\na\nx\nb\n"),
+        ("os.execute 'mv log moved'", "moved", "old\na\nb\n"),
         ("assert(os.rename('log', 'moved'))", "moved", "old\na\nb\n"),
         ("io.open('log', 'w'):close()", "log", "b\n"),
         ("assert(not io.open('nowhere/log', 'a'))", "log", "old\na\nb\n"),
@@ -192,4 +195,73 @@ fn a_sweep_does_not_add_to_the_rows_of_another_release() {
     std::fs::remove_file(workspace.path().join("rows.csv")).unwrap();
     run().ended(0);
     assert_eq!(rows(&workspace).len(), 3);
+}
+
+/// Runs a sweep of two seeds, and stops it with a signal while the second run waits after `steps`.
+fn interrupted_after(steps: &str, engine: &str, signal: Signal) -> Workspace {
+    let workspace = Workspace::with(&format!(
+        "local function add(file) file:write(math.random(1e9), '\\n') file:close() end
+        {steps}
+        os.execute 'sh pause.sh'"
+    ));
+    workspace.write("e.toml", &format!("app = 'app.lua'\nengine = '{engine}'\ninstances = 1\nseeds = '1-2'"));
+    workspace
+        .write("pause.sh", "mkdir first || { mkdir waiting && while [ -d waiting ]; do sleep 0.01; done; }");
+    let sweep = workspace.start(&["experiment", "run", "e.toml", "--jobs=1"]);
+    let waiting = workspace.path().join("waiting");
+    for _ in (0..6000).take_while(|_| !waiting.exists()) {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    assert!(waiting.exists(), "{steps}");
+    sweep.signal(signal);
+    std::thread::sleep(Duration::from_millis(200));
+    std::fs::rename(&waiting, workspace.path().join("over")).unwrap();
+    sweep.wait();
+    workspace.write("waiting", "");
+    workspace
+}
+
+#[test]
+fn an_interrupted_real_run_leaves_no_rows_that_a_shell_command_has_seen() {
+    let header = "if not io.open 'rows.csv' then local new = io.open('rows.csv', 'w') new:write 'size,number\\n' new:close() end";
+    for signal in [Signal::INT, Signal::KILL] {
+        for mode in ["a", "a+"] {
+            let steps =
+                format!("{header} add(io.open('rows.csv', '{mode}')) os.execute 'wc -l rows.csv >> counts'");
+            let workspace = interrupted_after(&steps, "run", signal);
+            experiment(&workspace, &["run", "e.toml"]).ended(0);
+            let mut added = rows(&workspace);
+            assert_eq!(added.len(), 2, "{signal:?} {mode}");
+            added.dedup();
+            assert_eq!(added.len(), 2, "{signal:?} {mode}");
+            assert_eq!(workspace.read("counts"), "2 rows.csv\n3 rows.csv\n3 rows.csv\n");
+        }
+    }
+}
+
+#[test]
+fn a_sweep_stops_before_it_repeats_rows_that_it_cannot_take_back() {
+    let absolute = "add(io.open(io.popen 'pwd':read() .. '/rows.csv', 'a'))";
+    let sorted = "add(io.open('rows.csv', 'a')) os.execute 'echo 0 >> rows.csv; sort -o rows.csv rows.csv'";
+    for (steps, engine) in [(absolute, "sim"), (absolute, "run"), (sorted, "run")] {
+        let workspace = interrupted_after(steps, engine, Signal::KILL);
+        let (before, run) = (workspace.read("rows.csv"), || experiment(&workspace, &["run", "e.toml"]));
+        for _ in 0..2 {
+            says(&run().ended(2), "rows.csv may have rows of a run that didn't finish");
+            assert_eq!(workspace.read("rows.csv"), before);
+        }
+        std::fs::remove_file(workspace.path().join("rows.csv")).unwrap();
+        run().ended(0);
+        workspace.write("app.lua", &workspace.read("app.lua").replace("1e9", "1e8"));
+        says(&run().ended(2), "rows.csv already has the rows of 1 run");
+    }
+}
+
+#[test]
+fn rows_that_the_user_adds_after_a_kill_stay() {
+    let workspace = interrupted_after("add(io.open('rows.csv', 'a'))", "run", Signal::KILL);
+    let table = workspace.read("rows.csv") + "mine\n";
+    workspace.write("rows.csv", &table);
+    says(&experiment(&workspace, &["run", "e.toml"]).ended(2), "rows.csv may have rows");
+    assert_eq!(workspace.read("rows.csv"), table);
 }

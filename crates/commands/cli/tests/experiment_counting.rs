@@ -217,6 +217,13 @@ fn a_hung_request_counts_for_its_operation_too() {
 }
 
 #[test]
+fn a_measure_whose_name_resembles_a_workloads_is_shown() {
+    let study = Study::run("measure('upload_pending', 7)", "instances = 1", &[]).ended(0);
+    assert_eq!(cells(&study, ["upload_pending.mean"]), ["7"]);
+    says(&Outcome::of(study.workspace.splay(&["sim", "app.lua", "-n=1"])).ended(0), "upload_pending");
+}
+
+#[test]
 fn the_rounding_of_the_clock_is_no_margin() {
     let body = "for _ = 1, 50 do
           events.sleep(math.random())

@@ -4,6 +4,7 @@
 //!
 //! Each module uses only those after it: `replay`, `sim`, `job`, `run`, `prompt`, `report`, `spec`, `input`.
 
+pub mod held_appends;
 pub mod input;
 pub mod job;
 pub mod memory_guard;

@@ -26,6 +26,11 @@ pub fn without_parents(path: &Path) -> PathBuf {
 }
 
 /// Files of the kernel are no inputs. The own folders of simulated instances are below /proc too.
-pub(crate) fn is_of_kernel(path: &Path) -> bool {
+pub fn is_of_kernel(path: &Path) -> bool {
     ["/proc", "/sys", "/dev"].iter().any(|folder| path.starts_with(folder))
+}
+
+/// Whether a file is a table of results. A program that opens one for reading is taken to look whether it needs a header.
+pub fn is_table(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending == "csv" || ending == "tsv")
 }

@@ -205,7 +205,9 @@ pub fn read_data(path: &Path, limit: SizeLimit) -> io::Result<Vec<u8>> {
 }
 
 fn read_for(path: &Path, purpose: Purpose, limit: SizeLimit) -> io::Result<Vec<u8>> {
-    if let Some(content) = bundled::content(path).filter(|_| !is_restored(path)) {
+    if let Some(content) = bundled::content(path)
+        && !is_restored(path)
+    {
         return Ok(content.to_vec());
     }
     let read = || {
@@ -256,7 +258,10 @@ pub fn redirect(path: &Path, file_use: Use) -> Cow<'_, Path> {
 /// Notes that the command is about to change a file. The host's writes count too, because a simulation copies its results to the
 /// working folder, where the next one may look for them.
 pub fn note_write(path: &Path) {
-    let Some(store) = Store::shared().filter(|_| !caller::is_hidden()) else { return };
+    if caller::is_hidden() {
+        return;
+    }
+    let Some(store) = Store::shared() else { return };
     let Some(key) = std::path::absolute(path).ok().filter(|key| !is_of_kernel(key)) else { return };
     caller::as_host(|| store.mark(&key, Mark::Written));
     if caller::is_instance() {

@@ -1,5 +1,6 @@
 //! Arguments that `splay run`, `splay sim` and `splay hunt` share.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
@@ -21,6 +22,10 @@ pub struct ResultsArgs {
     #[arg(skip)]
     #[serde(default)]
     pub is_of_experiment: bool,
+    /// Where a run of an experiment leaves its [note](crate::report::direct_rows).
+    #[arg(skip)]
+    #[serde(default)]
+    pub direct_rows: Option<OsString>,
 }
 
 /// Output of a run.

@@ -2,6 +2,7 @@
 
 pub mod appended;
 mod assumptions;
+pub mod direct_rows;
 pub mod draw;
 pub mod layer_members;
 pub mod layer_settings;

@@ -4,7 +4,6 @@ pub mod args;
 mod attached;
 pub(crate) mod dispatcher;
 pub mod engine;
-pub mod held_appends;
 pub mod input;
 pub mod preflight;
 mod prompt_server;
@@ -33,6 +32,7 @@ use splay_runtime::profile::{start_profiler, take_profile};
 use splay_runtime::program::Program;
 use splay_services::etcd::job_store;
 
+use crate::held_appends::{self, Holding};
 use crate::input::jit::Jit;
 use crate::input::scenario::Scenario;
 use crate::input::topology::{PlacedTopology, SiteSource, check_generator_units};
@@ -128,8 +128,8 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
             .filter(|_| !spec.common.sandbox),
     };
     let configure = configuration(spec.clone(), program, results)?;
-    if task.results.is_of_experiment && !spec.common.sandbox {
-        held_appends::start(&task.results.runs);
+    if !spec.common.sandbox {
+        held_appends::start(&task.results, Holding::Tables);
     }
     watch_for_stalls()?;
     // If the dispatcher is gone, the process is about to exit.

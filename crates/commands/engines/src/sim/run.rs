@@ -30,6 +30,7 @@ use super::saved_failure::SavedFailure;
 use super::spec::{DEFAULT_TIME_LIMIT, SimSpec};
 use super::task::{PageFile, SimTask};
 use super::{options, recording};
+use crate::held_appends::{self, Holding};
 use crate::report::appended;
 use crate::report::draw::draw;
 use crate::report::profile;
@@ -91,6 +92,9 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
         folder.record_sites(topology, sites, spec)?;
     }
     let results = &folder.results;
+    if !spec.common.sandbox {
+        held_appends::start(&task.results, Holding::Nothing);
+    }
     let mut sink = folder.sink(&task.results, &task.output, spec)?;
     let plan = scenario.plan_or_empty(spec.instances, spec.seed())?;
     sink.set_audit(scenario.audit(plan.clone(), Engine::Simulator, spec.common.deadline()));
@@ -186,6 +190,7 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
             let tables: Vec<_> = files.extract_if(.., |file| file.is_appended()).collect();
             appended::keep(tables.iter().map(|table| (&*table.name, table.take_appended())), results)?;
         }
+        held_appends::check()?;
         for file in files {
             file.save().map_err(|source| Failure::Write { path: file.name, source })?;
         }

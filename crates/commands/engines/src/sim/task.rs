@@ -68,7 +68,12 @@ impl SimTask {
     /// A run that prints nothing, and writes only its results, into a folder below `runs`.
     pub fn quiet(spec: SimSpec, runs: &Path) -> SimTask {
         SimTask {
-            results: ResultsArgs { runs: runs.to_owned(), no_progress: true, is_of_experiment: false },
+            results: ResultsArgs {
+                runs: runs.to_owned(),
+                no_progress: true,
+                is_of_experiment: false,
+                direct_rows: None,
+            },
             spec,
             output: OutputArgs { quiet: true, ..OutputArgs::default() },
             record: None,

@@ -66,7 +66,10 @@ impl Experiment {
         lines: &Lines<'_>,
         origins: &[(&str, Origin)],
     ) -> Result<(), Failure> {
-        for plot in self.plots.iter_mut().filter(|_| !origins.is_empty()) {
+        for plot in &mut self.plots {
+            if origins.is_empty() {
+                break;
+            }
             for Reference { name, origin, .. } in &mut plot.references {
                 let described = origins.iter().find(|(own, _)| own == name);
                 let known = origins.iter().map(|(own, _)| *own).collect::<Vec<_>>().join(", ");

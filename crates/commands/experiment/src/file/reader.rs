@@ -113,9 +113,9 @@ impl Experiment {
                 "seeds" => {
                     let seeds = read_seeds(lines, line, value.get_ref())?;
                     experiment.seeds = seeds.list().to_vec();
-                    let is_list = matches!(value.get_ref(), DeValue::Array(_));
-                    experiment.ambiguous_seeds =
-                        seeds.check().err().filter(|_| !is_list).map(|problem| (line, problem));
+                    if !matches!(value.get_ref(), DeValue::Array(_)) {
+                        experiment.ambiguous_seeds = seeds.check().err().map(|problem| (line, problem));
+                    }
                 }
                 "warm_up" => experiment.warm_up = lines.duration(line, "warm_up", &text()?)?,
                 "measures" => experiment.measures = names(lines, line, "measures", value.get_ref())?,

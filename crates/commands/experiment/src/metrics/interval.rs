@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use splay_chart::{in_detail, with_margin};
-use splay_engines::spec::RELEASE;
 use splay_reporters::across_runs::{Shortfall, differ_by_clock_error, margin};
 
 use crate::file::statistic::{Statistic, mean};
@@ -64,9 +63,10 @@ impl Cell {
         }
         let values = independent(pooled, runs.iter().map(|&run| (run, run.figures[metric])));
         let Some(mut estimate) = Estimate::of(&values) else { return Cell::Empty };
-        // A stored table keeps the margins that its release gave it.
-        let is_new = runs.iter().all(|run| run.version == RELEASE);
-        if is_new && estimate.margin.is_some() && are_equal_times(runs, metric) {
+        if !runs.iter().any(|run| run.keeps_clock_error())
+            && estimate.margin.is_some()
+            && are_equal_times(runs, metric)
+        {
             estimate.margin = Some(0.0);
         }
         Cell::Mean(estimate)

@@ -6,6 +6,9 @@
 //!
 //! A run that is repeated would add its rows again, so the sweep refuses that while the earlier ones are there. If the user moves the
 //! table away, its receipts are void, and the next sweep writes a new one from the stored runs.
+//!
+//! Rows that a run has written by itself come with a [note](splay_engines::report::direct_rows). They get a receipt if the run is
+//! stored. Otherwise they're taken back, and if that isn't safe, the sweep stops.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -17,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use splay_common::failure::Failure;
 use splay_common::opened_files::Inputs;
 use splay_engines::report::appended::{self, AppendedRows};
+use splay_engines::report::direct_rows::{DirectRows, last_row, lock_table, read_note};
 use splay_engines::report::loaded_program::sha256;
 use splay_model::quantity::counted;
 use splay_reporters::results::{self, read_if_present};
@@ -35,11 +39,16 @@ const FOLDER: &str = "appended";
 /// The ending of a receipt's name.
 const RECEIPT: &str = "receipt";
 
+/// The ending of a note's name, which begins with the token of its session.
+const NOTE: &str = "note";
+
 /// The receipt of the append in progress, and its bytes.
 const PENDING: &str = "pending";
 const PENDING_ROWS: &str = "pending-rows";
 
 const ADVICE: &str = "move or delete it, and the sweep writes it again with the rows of every run";
+
+const ADVICE_IF_DIRECT: &str = "SPLAY has no copy of rows that a run writes directly, so move the table away, and use --refresh if the new one should have the rows of every run";
 
 /// Says that a table has the rows of a run.
 #[derive(Serialize, Deserialize)]
@@ -54,6 +63,8 @@ struct Receipt {
     levels: Combination,
     /// The hash of the last row, by which the rows are recognized even in a sorted table. `None`: they aren't whole lines.
     last_row: Option<String>,
+    /// The run has written the rows by itself, and its results lack them.
+    is_direct: bool,
 }
 
 /// The receipts of an experiment, which no other process touches until this is dropped.
@@ -65,10 +76,6 @@ struct Ledger<'a> {
 
 fn failed(path: &Path) -> impl Fn(io::Error) -> Failure {
     move |source| Failure::Write { path: path.to_owned(), source }
-}
-
-fn open_table(path: &Path) -> io::Result<File> {
-    File::options().read(true).append(true).create(true).open(path)
 }
 
 /// Up to `length` bytes of a table.
@@ -112,7 +119,7 @@ impl<'a> Ledger<'a> {
         let rows =
             fs::read(&rows_path).map_err(|source| Failure::Read { path: rows_path.clone(), source })?;
         let path = Path::new(&receipt.table);
-        let mut table = open_table(path).map_err(failed(path))?;
+        let mut table = lock_table(path).map_err(failed(path))?;
         let written = bytes_at(&table, receipt.offset, rows.len()).map_err(failed(path))?;
         if table.metadata().map_err(failed(path))?.len() < receipt.offset || !rows.starts_with(&written) {
             // Somebody else has changed the table meanwhile, so these rows aren't there.
@@ -136,18 +143,18 @@ impl<'a> Ledger<'a> {
             while !self.folder.join(&name).exists() {
                 let rows = fs::read(&rows_path)
                     .map_err(|source| Failure::Read { path: rows_path.clone(), source })?;
-                let table = open_table(path).map_err(failed(path))?;
+                let table = lock_table(path).map_err(failed(path))?;
                 let rows = with_one_header(&table, &appended, rows).map_err(failed(path))?;
-                let last_row =
-                    rows.strip_suffix(b"\n").and_then(|rows| rows.rsplit(|byte| *byte == b'\n').next());
                 let receipt = Receipt {
                     name: name.clone(),
                     table: appended.table.clone(),
                     offset: table.metadata().map_err(failed(path))?.len(),
                     seed: record.seed,
                     levels: record.levels.clone(),
-                    last_row: last_row.map(|row| sha256(row.trim_ascii_end())),
+                    last_row: last_row(&rows),
+                    is_direct: false,
                 };
+                drop(table);
                 let text = serde_json::to_vec(&receipt).expect("plain data always has a JSON form");
                 self.store.write(&self.folder.join(PENDING_ROWS), &rows)?;
                 self.store.write(&self.folder.join(PENDING), &text)?;
@@ -159,7 +166,7 @@ impl<'a> Ledger<'a> {
 
     /// Releases up to 0.8.0 left no receipts for their rows, and their runs are all repeated.
     fn refuse_rows_without_receipts(&self, table: &Path) -> Result<(), Failure> {
-        if !fs::metadata(table).is_ok_and(|table| table.len() > 0) || self.receipt_files()?.next().is_some() {
+        if !fs::metadata(table).is_ok_and(|table| table.len() > 0) || !self.files(RECEIPT)?.is_empty() {
             return Ok(());
         }
         if self.store.all_records().iter().all(|record| record.version == RELEASE) {
@@ -171,29 +178,38 @@ impl<'a> Ledger<'a> {
         )))
     }
 
-    fn receipt_files(&self) -> Result<impl Iterator<Item = io::Result<PathBuf>>, Failure> {
-        let entries = fs::read_dir(&self.folder)
-            .map_err(|source| Failure::Read { path: self.folder.clone(), source })?;
-        let is_other = |path: &PathBuf| path.extension().is_none_or(|ending| ending != RECEIPT);
-        Ok(entries.map(|entry| Ok(entry?.path())).filter(move |path| !path.as_ref().is_ok_and(is_other)))
+    fn files(&self, ending: &str) -> Result<Vec<PathBuf>, Failure> {
+        let paths = fs::read_dir(&self.folder)
+            .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>());
+        let mut paths = paths.map_err(|source| Failure::Read { path: self.folder.clone(), source })?;
+        paths.retain(|path| path.extension().is_some_and(|own| own == ending));
+        Ok(paths)
+    }
+
+    /// Deals with the notes of runs that no process is going to store.
+    fn undo_abandoned_runs(&self) -> Result<(), Failure> {
+        for note in self.files(NOTE)? {
+            let name = note.file_name().unwrap_or_default().to_string_lossy();
+            if !self.store.session()?.is_other_living(name.split('-').next().unwrap_or_default()) {
+                undo(&note)?;
+            }
+        }
+        Ok(())
     }
 
     /// The receipts of the tables that still have any of their rows. Removes the others.
     fn valid_receipts(&self) -> Result<Vec<Receipt>, Failure> {
         let mut of_tables: BTreeMap<OsString, Vec<Receipt>> = BTreeMap::new();
-        for path in self.receipt_files()? {
-            let path = path.map_err(|source| Failure::Read { path: self.folder.clone(), source })?;
+        for path in self.files(RECEIPT)? {
             let receipt: Receipt = results::read(&path)?;
             of_tables.entry(receipt.table.clone()).or_default().push(receipt);
         }
         let mut valid = Vec::new();
         for (table, receipts) in of_tables {
-            match count_present(Path::new(&table), &receipts) {
-                Ok(1..) => valid.extend(receipts),
-                Err(source) if source.kind() != ErrorKind::NotFound => {
-                    return Err(Failure::Read { path: table.into(), source });
-                }
-                _ => receipts.iter().try_for_each(|receipt| self.remove(receipt))?,
+            if count_present(Path::new(&table), &traces_of(&receipts))? > 0 {
+                valid.extend(receipts);
+            } else {
+                receipts.iter().try_for_each(|receipt| self.remove(receipt))?;
             }
         }
         Ok(valid)
@@ -205,23 +221,87 @@ impl<'a> Ledger<'a> {
     }
 }
 
-/// How many of these receipts' rows a table still has.
-fn count_present(table: &Path, receipts: &[Receipt]) -> io::Result<usize> {
-    let mut absent: BTreeSet<&String> =
-        receipts.iter().filter_map(|receipt| receipt.last_row.as_ref()).collect();
-    if fs::metadata(table)?.len() == 0 {
-        return Ok(0);
-    }
-    for row in BufReader::new(File::open(table)?).split(b'\n') {
+/// What shows that a table has some rows: the hash of one of them, or else any bytes beyond the offset where they began.
+type Trace<'a> = (Option<&'a String>, u64);
+
+fn traces_of(receipts: &[Receipt]) -> Vec<Trace<'_>> {
+    receipts.iter().map(|receipt| (receipt.last_row.as_ref(), receipt.offset)).collect()
+}
+
+/// How many of these a table still has.
+fn count_present(table: &Path, traces: &[Trace<'_>]) -> Result<usize, Failure> {
+    let unreadable = |source| Failure::Read { path: table.to_owned(), source };
+    let file = match File::open(table) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(0),
+        file => file.map_err(unreadable)?,
+    };
+    let length = file.metadata().map_err(unreadable)?.len();
+    let mut absent: BTreeSet<&String> = traces.iter().filter_map(|(row, _)| *row).collect();
+    for row in BufReader::new(file).split(b'\n') {
         if absent.is_empty() {
             break;
         }
-        absent.remove(&sha256(row?.trim_ascii_end()));
+        absent.remove(&sha256(row.map_err(unreadable)?.trim_ascii_end()));
     }
-    Ok(receipts
+    Ok(traces
         .iter()
-        .filter(|receipt| receipt.last_row.as_ref().is_none_or(|row| !absent.contains(row)))
+        .filter(|(row, offset)| row.map_or(length > *offset, |row| !absent.contains(row)))
         .count())
+}
+
+/// Where a run of this process leaves its note.
+pub fn note_path(store: &Store, run: &PlannedRun) -> Result<PathBuf, Failure> {
+    let name = format!("{}-{}.{NOTE}", store.session()?.token(), run.key());
+    let path = store.folder().join(FOLDER).join(name);
+    std::path::absolute(&path).map_err(failed(&path))
+}
+
+/// Takes back the rows of a note where that's safe, and returns the entries whose rows are still there.
+fn take_back(note: &Path) -> Result<Vec<DirectRows>, Failure> {
+    let mut left = Vec::new();
+    for rows in read_note(note).map_err(|source| Failure::Read { path: note.to_owned(), source })? {
+        let table = Path::new(&rows.table);
+        if !rows.take_back().map_err(failed(table))?
+            && count_present(table, &[(rows.row.as_ref(), rows.offset.unwrap_or(0))])? > 0
+        {
+            left.push(rows);
+        }
+    }
+    Ok(left)
+}
+
+fn remove_note(note: &Path) -> Result<(), Failure> {
+    match fs::remove_file(note) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed.map_err(failed(note)),
+    }
+}
+
+/// Removes the rows of a run that won't be stored. If some remain, it fails and keeps the note for the next sweep.
+pub fn undo(note: &Path) -> Result<(), Failure> {
+    let Some(rows) = take_back(note)?.pop() else { return remove_note(note) };
+    Err(Failure::Usage(format!(
+        "{} may have rows of a run that didn't finish, which would appear twice; {ADVICE_IF_DIRECT}",
+        Path::new(&rows.table).display()
+    )))
+}
+
+/// Leaves receipts for the rows that a run has written by itself, just before it's stored.
+pub fn accept(store: &Store, run: &PlannedRun, note: &Path) -> Result<(), Failure> {
+    for (number, rows) in take_back(note)?.into_iter().enumerate() {
+        let receipt = Receipt {
+            name: format!("{}-direct-{}.{RECEIPT}", run.key(), number + 1),
+            table: rows.table,
+            offset: rows.offset.unwrap_or(0),
+            seed: run.seed,
+            levels: run.levels.clone(),
+            last_row: rows.row,
+            is_direct: true,
+        };
+        let text = serde_json::to_vec(&receipt).expect("plain data always has a JSON form");
+        store.write(&store.folder().join(FOLDER).join(&receipt.name), &text)?;
+    }
+    remove_note(note)
 }
 
 /// Prepares for storing the run with these results. The tables that it has only appended to aren't among its inputs.
@@ -246,6 +326,7 @@ pub fn deliver(store: &Store, record: &RunRecord) -> Result<(), Failure> {
 /// Before a sweep of these runs: fails if it would repeat a run whose rows are there, and appends those that stored runs still owe.
 pub fn prepare(loaded: &Loaded, runs: &[&PlannedRun], options: &RunOptions) -> Result<(), Failure> {
     let Some(ledger) = Ledger::open(&loaded.store)? else { return Ok(()) };
+    ledger.undo_abandoned_runs()?;
     // Other processes may have stored more runs before this one got the lock.
     let missing = loaded.missing(runs, options);
     let repeated: BTreeSet<(u64, &Combination)> = missing.iter().map(|run| (run.seed, &run.levels)).collect();
@@ -257,11 +338,11 @@ pub fn prepare(loaded: &Loaded, runs: &[&PlannedRun], options: &RunOptions) -> R
     }
     for (table, receipts) in &outdated {
         let path = Path::new(table);
-        let present = count_present(path, receipts)
-            .map_err(|source| Failure::Read { path: path.to_owned(), source })?;
+        let present = count_present(path, &traces_of(receipts))?;
         if present > 0 {
+            let advice = if receipts.iter().any(|own| own.is_direct) { ADVICE_IF_DIRECT } else { ADVICE };
             return Err(Failure::Usage(format!(
-                "{} already has the rows of {} that would be repeated; {ADVICE}",
+                "{} already has the rows of {} that would be repeated; {advice}",
                 path.display(),
                 counted(present, "run")
             )));
@@ -301,6 +382,7 @@ mod tests {
                 seed: 1,
                 levels: Combination::new(),
                 last_row: None,
+                is_direct: false,
             };
             let within = |name: &str| store.folder().join(FOLDER).join(name);
             store.write(&within(PENDING_ROWS), b"a\nb\n").unwrap();

@@ -43,6 +43,16 @@ pub struct Launch {
 }
 
 impl Launch {
+    /// Gives the run the place for its [note](splay_engines::report::direct_rows).
+    pub fn with_note(mut self, note: PathBuf) -> Launch {
+        match &mut self.task {
+            Task::Sim(task) => task.results.direct_rows = Some(note.into()),
+            Task::Local(task) => task.results.direct_rows = Some(note.into()),
+            Task::Job(_) | Task::Invalid(_) => {}
+        }
+        self
+    }
+
     /// The arguments of the run's process, which prints nothing and writes its results below `runs`.
     pub fn arguments(self, runs: PathBuf) -> Vec<OsString> {
         let arguments = match self.task {

@@ -315,7 +315,8 @@ impl Execution<'_> {
             Action::Start(Process::Parent(family)) => self.start_parent(family)?,
             Action::Fork { family, run, at } => {
                 let folder = self.begin(run)?;
-                let task = self.runs[run].simulation(&folder.join(RESULTS))?;
+                let mut task = self.runs[run].simulation(&folder.join(RESULTS))?;
+                task.results.direct_rows = Some(self.note_path(run)?.into());
                 let [errors, opened_files] = [ERRORS, OPENED_FILES].map(|name| folder.join(name).into());
                 self.pool.send(Process::Parent(family), &ForkRequest { at, task, errors, opened_files });
             }
@@ -343,6 +344,7 @@ impl Execution<'_> {
                 let machines = current.as_ref().or(loaded.identities.get(&planned.engine));
                 let finished =
                     Finished { folder, exit, time, host: &host, machines, earlier, trouble, is_spoiled };
+                appended::accept(&loaded.store, planned, &appended::note_path(&loaded.store, planned)?)?;
                 let record = store_run(loaded, planned, &finished, || self.runner.has_result(planned))?;
                 if self.runner.appends_rows && !record.is_spoiled {
                     appended::deliver(&loaded.store, &record)?;
@@ -350,7 +352,14 @@ impl Execution<'_> {
                 self.count(&record);
                 self.release(run)?;
             }
-            Action::Discard(run) => self.release(run)?,
+            Action::Discard(run) => {
+                let undone = appended::undo(&self.note_path(run)?);
+                self.release(run)?;
+                // After an interrupt, the next sweep finds the note.
+                if !signals.is_interrupted() {
+                    undone?;
+                }
+            }
             Action::NameHolder(holder) => self
                 .progress
                 .print(&format!("{holder} is working on some of the runs; this process will do the rest")),
@@ -361,6 +370,10 @@ impl Execution<'_> {
             }
         }
         Ok(None)
+    }
+
+    fn note_path(&self, run: usize) -> Result<PathBuf, Failure> {
+        appended::note_path(&self.runner.loaded.store, self.runs[run])
     }
 
     fn claim(&mut self, run: usize) -> Result<Event, Failure> {
@@ -413,7 +426,7 @@ impl Execution<'_> {
         let folder = self.begin(run)?;
         let (loaded, planned) = (self.runner.loaded, self.runs[run]);
         let launch = match planned.launch(matches!(self.location, Location::Testbed(_))) {
-            Ok(launch) => launch,
+            Ok(launch) => launch.with_note(self.note_path(run)?),
             Err(failure) => {
                 loaded.store.write(&folder.join(ERRORS), format!("splay: {failure}\n").as_bytes())?;
                 let exit = ExitStatus::from_raw(libc::W_EXITCODE(failure.status().into(), 0));

@@ -144,6 +144,16 @@ impl Session {
         self.under_way.join(&self.token)
     }
 
+    /// Tells this process from the others.
+    pub fn token(&self) -> &str {
+        &self.token
+    }
+
+    /// Whether a token is that of another process, which is alive.
+    pub fn is_other_living(&self, token: &str) -> bool {
+        token != self.token && self.living(token).is_some()
+    }
+
     /// Describes another process that is at work in the experiment's folder.
     pub fn other_process(&self) -> Option<String> {
         let tokens = fs::read_dir(&self.under_way)

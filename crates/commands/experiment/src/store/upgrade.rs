@@ -50,7 +50,12 @@ impl RunRecord {
         is_before(self, [0, 9])
     }
 
-    /// Says so, unless the run says it already.
+    /// Releases up to 0.8.0 gave the rounding of the clock a margin, and their tables keep it.
+    pub fn keeps_clock_error(&self) -> bool {
+        is_before(self, [0, 9])
+    }
+
+    /// Says that the warm-up is counted, unless the run says it already.
     pub fn note_counted_warm_up(&mut self) {
         let text = format!("release {} counted the warm-up in traffic, CPU time and `live`", self.version);
         let note = Departure::note(Cause::Unknown, text).of_kind(DepartureKind::Release);

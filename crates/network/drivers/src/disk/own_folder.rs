@@ -8,6 +8,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
+use splay_files::paths::is_table;
 use splay_files::{Use, mirror, shell, snapshot};
 
 /// Beginning of the names that `os.tmpname` gives in a simulation. They are the same in all simulations.
@@ -195,8 +196,7 @@ impl OwnFolder {
             let file_use = uses.entry(own).or_default();
             file_use.probes = true;
             // Nothing shows whether the program would have read a missing file. Only a table is taken to be a result.
-            let is_table = name.extension().is_some_and(|extension| extension == "csv" || extension == "tsv");
-            file_use.reads |= !is_table && !snapshot::locate(&visible).exists();
+            file_use.reads |= !is_table(name) && !snapshot::locate(&visible).exists();
         }
         visible
     }
