@@ -120,6 +120,7 @@ def a_threads_error_shows_at_once_and_stays_the_cause(page):
     expect(page.locator(".state.troubled")).to_contain_text("running with failures")
     expect(page.locator(".failures td:last-child")).to_have_text([error])
     assert error in splay("job", job)
+    expect(page.locator(".counts")).to_contain_text("at least one thread died of an error")
     assert job in splay("jobs", "--state", "failed")
     expect_to_fit(page, "thread-error")
 

@@ -58,7 +58,9 @@ export function instanceCounts(job) {
   }
   const hasRun = job.started_at !== null && ["ended", "killed"].includes(job.state);
   if (hasRun && !hasFailures(job) && job.finished < job.instances) counts.push("none failed");
-  if (job.thread_errors > 0) counts.push(threadDeaths(job.thread_errors));
+  // A running instance has only reported its first error.
+  const deaths = threadDeaths(job.thread_errors);
+  if (job.thread_errors > 0) counts.push(job.running > 0 ? `at least ${deaths.replace(/^a /, "one ")}` : deaths);
   return counts.join(", ");
 }
 

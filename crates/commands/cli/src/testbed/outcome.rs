@@ -1,6 +1,6 @@
 //! The end of a job as an exit status and as text. Pure.
 
-use splay_protocol::api::{JobState, JobSummary, TIME_LIMIT, thread_deaths};
+use splay_protocol::api::{JobState, JobSummary, TIME_LIMIT};
 
 /// Exit statuses of `--wait`, for `--help`.
 pub const STATUSES: &str = "\
@@ -78,7 +78,7 @@ fn instances_text(job: &JobSummary) -> String {
 pub fn summary_text(job: &JobSummary, is_violated: bool) -> String {
     let checks = if is_violated { ", checks violated" } else { "" };
     let mut text = format!("job {} {}{checks}: {}", job.id, outcome_text(job), instances_text(job));
-    if let Some(deaths) = thread_deaths(job.thread_errors) {
+    if let Some(deaths) = job.thread_deaths() {
         text.push_str(&format!("; {deaths}"));
     }
     // A normal end needs no reason.

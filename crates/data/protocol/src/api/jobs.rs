@@ -133,6 +133,15 @@ impl JobSummary {
         self.failed > 0 || self.thread_errors > 0
     }
 
+    /// Formats the number of threads that died of errors, which running instances haven't reported yet.
+    pub fn thread_deaths(&self) -> Option<String> {
+        match self.thread_errors {
+            1 if self.running > 0 => Some("at least one thread died of an error".to_owned()),
+            2.. if self.running > 0 => Some(format!("at least {}", thread_deaths(self.thread_errors)?)),
+            count => thread_deaths(count),
+        }
+    }
+
     /// Seats that others cannot have because of the job.
     pub fn seats(&self) -> u32 {
         self.kept_seats.unwrap_or(0).max(self.instances)
