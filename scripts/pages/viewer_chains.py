@@ -85,6 +85,48 @@ events.run(function()
 end)
 """
 
+# Three calls share a packet, and their answers take 1, 2 and 3 s. Then a call goes to a node whose power has failed, and another
+# has to wait for its turn.
+WAITS = """
+require "splay.base"
+local rpc, rpcq = require "splay.rpc", require "splay.rpcq"
+function work(seconds) events.sleep(seconds) end
+events.run(function()
+  assert(rpcq.server(job.me))
+  events.sleep(1)
+  if job.position > 1 then return end
+  rpcq.call(job.nodes[2], { "work", 0 })
+  events.sleep(job.started + 2 - misc.time())
+  for seconds = 1, 3 do events.thread(function() rpcq.call(job.nodes[2], { "work", seconds }) end) end
+  events.sleep(4)
+  rpc.settings.max = 1
+  for timeout = 2, 3 do events.thread(function() rpc.call(job.nodes[3], { "work", 0 }, timeout) end) end
+end)
+"""
+
+# One step announces and floods two values, in either order. Only node 2 gets announcements.
+ANNOUNCEMENTS = """
+require "splay.base"
+local messages = require "splay.messages"
+local seen = {{}}
+function messages.on.have() end
+function messages.on.push(_, id, hops)
+  if not seen[id] then messages.broadcast(messages.nodes(4), "push", id, hops + 1) end
+  seen[id] = true
+end
+events.run(function()
+  events.sleep(1)
+  for id = 501, job.position == 1 and 502 or 0 do
+    local steps = {{
+      function() messages.send(job.nodes[2], "have", id, 0) end,
+      function() messages.on.push(nil, id, -1) end,
+    }}
+    steps[{first}]()
+    steps[3 - {first}]()
+  end
+end)
+"""
+
 PLUMTREE = """
 require "splay.base"
 local layer = require("plumtree").start { deliver = function(value) print("delivered", value) end }
@@ -306,6 +348,37 @@ def follow_lookups(page: Page, dice: random.Random) -> None:
     assert all(row.time > asked + 1 for row in rows_of(page, "Waiting for"))
 
 
+def see_waits_without_a_packet(page: Page, dice: random.Random) -> None:
+    Path("faults").write_text("at 5s crash {3} silently\n")
+    simulate(WAITS, 3, dice, "--faults", "faults", "--for", "10s")
+    for time, callee, texts in (
+        (2.5, 2, ["work(1)", "work(2)", "work(3)"]),
+        (3.5, 2, ["work(2)", "work(3)"]),
+        (4.5, 2, ["work(3)"]),
+        (5.5, 2, []),
+        (7.0, 3, ["a call", "a call"]),
+        (8.5, 3, ["a call"]),
+        (9.5, 3, []),
+    ):
+        page.goto("about:blank")
+        open_page(page, "run.html", f"#t={time}&node=1")
+        expect(page.locator("#panel h2")).to_contain_text("Node 1 at")
+        shown = [(row.receiver, row.text) for row in rows_of(page, "Waiting for")]
+        assert sorted(shown) == [(callee, text) for text in texts], (time, shown)
+    assert "work(1) and work(2) and work(3)" in [row.text for row in rows_of(page, "Sent")]
+
+
+def tell_announcements_apart(page: Page, dice: random.Random) -> None:
+    for first in (1, 2):
+        simulate(ANNOUNCEMENTS.format(first=first), 40, dice, "--for", "3s")
+        for datagram in read_listing("run.rec").datagrams:
+            if datagram.text.startswith("have("):
+                page.goto("about:blank")
+                open_page(page, "run.html", f"#message={datagram.number}")
+                texts = {row.text[:8] for row in rows_of(page, "All messages")}
+                assert texts == {datagram.text[:8], f"push({datagram.text[5:8]}"}, (first, texts)
+
+
 def follow_layers(page: Page, dice: random.Random) -> None:
     Path("faults").write_text(crash_of_last(10, 60, "11900ms") + "at 12s loss 10%\n")
     simulate(PLUMTREE, 60, dice, "--faults", "faults", "--for", "25s")
@@ -415,6 +488,8 @@ def main() -> None:
     checks = [
         follow_gossip,
         follow_lookups,
+        see_waits_without_a_packet,
+        tell_announcements_apart,
         follow_layers,
         select_nodes,
         see_absent_nodes,

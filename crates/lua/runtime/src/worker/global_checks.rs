@@ -199,10 +199,10 @@ impl Worker {
         let ExposedStates { states, budget, .. } = &mut self.exposed;
         let place = states.binary_search_by_key(&instance.context().number(), |entry| entry.0);
         // After a restart, the known state is that of the node's earlier life.
-        let state = place
-            .ok()
-            .and_then(|index| states[index].1.as_ref())
-            .filter(|_| was_exposing(instance.context()));
+        let state = match place {
+            Ok(index) if was_exposing(instance.context()) => states[index].1.as_ref(),
+            _ => None,
+        };
         let bytes = state.map_or(0, |state| state.len());
         let watches_updates = self.totals.checks.watches_updates.get();
         let skips = budget.skips(slot, bytes, watches_updates);
@@ -235,7 +235,7 @@ impl Worker {
             return false;
         }
         let is_live = |instance: &&Instance| !instance.is_killed() && !instance.context().is_unstarted();
-        let instance = slot.instance.as_ref().filter(|_| self.shows(slot.number)).filter(is_live);
+        let instance = if self.shows(slot.number) { slot.instance.as_ref().filter(is_live) } else { None };
         let ExposedStates { states, changes, .. } = &mut self.exposed;
         let place = states.binary_search_by_key(&slot.number, |entry| entry.0);
         let Some(instance) = instance else {

@@ -177,13 +177,10 @@ impl Calls {
         self.describe(packet, false)
     }
 
-    /// The text that [`Calls::outline`] has left out.
-    pub fn text_of(bytes: &[u8], connection: Option<ConnectionId>, is_known: bool) -> String {
-        if !is_known {
-            return whole_payload(bytes);
-        }
+    /// What [`Calls::outline`] has left out of a payload that it knows. The function of an answer is unknown.
+    pub fn details_of(bytes: &[u8], connection: Option<ConnectionId>) -> Content {
         let packet = Packet { left: 0, from: 0, to: 0, arrives: None, faulted: false, connection, bytes };
-        Calls { trusts_answers: true, ..Calls::default() }.first_content(&packet, true).text
+        Calls { trusts_answers: true, ..Calls::default() }.with_further(&packet, true)
     }
 
     fn describe(&mut self, packet: &Packet<'_>, has_text: bool) -> (Content, Option<Vec<u8>>) {
@@ -192,6 +189,10 @@ impl Calls {
         {
             return (self.first_content(&Packet { bytes: &bytes, ..*packet }, has_text), Some(bytes));
         }
+        (self.with_further(packet, has_text), None)
+    }
+
+    fn with_further(&mut self, packet: &Packet<'_>, has_text: bool) -> Content {
         let (mut content, mut rest) = (self.first_content(packet, has_text), packet.bytes);
         while content.call.is_some()
             && packet.connection.is_some()
@@ -201,7 +202,7 @@ impl Calls {
             rest = &rest[payload.end..];
             content.further.push(self.first_content(&Packet { bytes: rest, ..*packet }, has_text));
         }
-        (content, None)
+        content
     }
 
     fn first_content(&mut self, packet: &Packet<'_>, has_text: bool) -> Content {

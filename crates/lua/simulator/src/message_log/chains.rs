@@ -10,7 +10,9 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
+use super::siblings::{Owner, Siblings};
 use super::values::Rule;
+use super::waits::Period;
 use super::{Link, MessageLog, Traffic};
 
 /// The messages of a run that has ended.
@@ -20,6 +22,7 @@ pub struct Chains {
     pub(super) chain_of: Vec<u32>,
     /// By chain: the number of its messages.
     pub(super) sizes: Vec<u32>,
+    pub(super) waits: Vec<Period>,
 }
 
 impl std::fmt::Debug for Chains {
@@ -37,6 +40,29 @@ struct Started {
 
 /// Stands for all kinds of one-way messages, because a broadcast may announce its value as well as send it.
 const ONE_WAY: u64 = u64::MAX;
+
+/// The chain of an entry that has none yet.
+const UNPLACED: u32 = u32::MAX;
+
+/// By entry: its value, if its kind has a rule.
+fn values_of(log: &MessageLog, rules: &[Option<Rule>]) -> Vec<Option<u64>> {
+    let mut values = Vec::with_capacity(log.entries.len());
+    let mut last = (std::ptr::null(), 0);
+    for entry in &log.entries {
+        values.push(match &rules[entry.kind as usize] {
+            Some(rule) if entry.is_message => {
+                // A node often sends one payload to several others.
+                let payload = Arc::as_ptr(&entry.payload).cast::<u8>();
+                if last.0 != payload {
+                    last = (payload, rule.value_of(entry, log.kinds[entry.kind as usize].is_known));
+                }
+                Some(last.1)
+            }
+            _ => None,
+        });
+    }
+    values
+}
 
 /// None of the maps is iterated.
 #[derive(Default)]
@@ -57,33 +83,45 @@ impl Chains {
         log.learn_rules();
         let rules: Vec<Option<Rule>> =
             (0..log.kinds.len() as u32).map(|kind| log.rules.get(&kind).cloned().flatten()).collect();
+        let values = values_of(&log, &rules);
+        let siblings = Siblings::new(&log, &values);
         let mut divider = Divider::default();
-        let mut chain_of: Vec<u32> = Vec::with_capacity(log.entries.len());
-        let mut last_value = (std::ptr::null(), 0);
+        let mut chain_of = vec![UNPLACED; log.entries.len()];
+        let mut waiting = Vec::new();
         for index in 0..log.entries.len() {
-            let entry = &log.entries[index];
-            let inherited = log.index_of(entry.parent).map(|parent| chain_of[parent]);
-            let chain = match rules[entry.kind as usize].as_ref().filter(|_| entry.is_message) {
-                Some(rule) => {
-                    // A node often sends one payload to several others.
-                    let payload = Arc::as_ptr(&entry.payload).cast::<u8>();
-                    if last_value.0 != payload {
-                        last_value = (payload, rule.value_of(entry, log.kinds[entry.kind as usize].is_known));
-                    }
-                    divider.place_value(&mut log, index, (rule, last_value.1), inherited, &chain_of)
+            // An announcement may come before the message that has its value.
+            waiting.push(index);
+            while let Some(index) = waiting.pop() {
+                if chain_of[index] != UNPLACED {
+                    continue;
                 }
-                None => inherited.unwrap_or_else(|| {
-                    let group = if entry.pending == 0 { ONE_WAY } else { entry.kind.into() };
-                    divider.start(entry.from, entry.step, group)
-                }),
-            };
-            chain_of.push(chain);
+                let entry = &log.entries[index];
+                let inherited = log.index_of(entry.parent).map(|parent| chain_of[parent]);
+                let inherited = inherited.filter(|chain| *chain != UNPLACED);
+                if let (Some(rule), Some(value)) = (&rules[entry.kind as usize], values[index]) {
+                    chain_of[index] =
+                        divider.place_value(&mut log, index, (rule, value), inherited, &chain_of);
+                    continue;
+                }
+                chain_of[index] = match (siblings.owner_of(&log, entry), inherited) {
+                    (Owner::Value(owner), _) if chain_of[owner] == UNPLACED => {
+                        waiting.extend([index, owner]);
+                        continue;
+                    }
+                    (Owner::Value(owner), _) => chain_of[owner],
+                    (_, Some(chain)) => chain,
+                    (Owner::Step, None) if entry.pending == 0 => {
+                        divider.start(entry.from, entry.step, ONE_WAY)
+                    }
+                    (_, None) => divider.start(entry.from, entry.step, entry.kind.into()),
+                };
+            }
         }
         let mut sizes = vec![0; divider.count as usize];
         for (entry, chain) in log.entries.iter().zip(&chain_of) {
             sizes[*chain as usize] += u32::from(entry.is_message);
         }
-        Chains { log, chain_of, sizes }
+        Chains { waits: log.waits.take_periods(), log, chain_of, sizes }
     }
 
     /// The counts of all messages of the run.
@@ -173,7 +211,7 @@ impl Divider {
         chain
     }
 
-    /// A step's other one-way messages are in the chain of its latest value.
+    /// A step's other one-way messages are in the chain of its value.
     fn start_value(&mut self, (node, step): (u32, u32), (kind, value): (u32, u64), is_one_way: bool) -> u32 {
         if is_one_way {
             let shared = self.start(node, step, ONE_WAY);
@@ -182,10 +220,6 @@ impl Divider {
                 return shared;
             }
         }
-        let chain = self.start(node, step, value);
-        if is_one_way {
-            self.started_by(node, step).push((ONE_WAY, chain));
-        }
-        chain
+        self.start(node, step, value)
     }
 }

@@ -6,8 +6,11 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use serde::Serialize;
 
+use super::waits::Period;
 use super::{Chains, Entry};
+use crate::causes::PacketNumber;
 use crate::dissect::calls::Calls;
+use crate::dissect::payload::whole_payload;
 
 /// Longer arguments and results are cut: they are data, which no one reads.
 pub(super) const MAX_TEXT_CHARS: usize = 4_000;
@@ -28,31 +31,73 @@ pub struct Columns {
     from: Vec<u32>,
     to: Vec<u32>,
     kind: Vec<u32>,
-    text: Vec<u32>,
+    title: Vec<u32>,
     call: Vec<i64>,
     cause: Vec<u64>,
     parent: Vec<u64>,
     link: Vec<u8>,
     chain: Vec<i64>,
     kinds: Vec<(String, bool, bool)>,
-    texts: Vec<String>,
+    titles: Vec<String>,
+    waits: Vec<Wait>,
+    pub(super) waits_until: Option<u64>,
     partial: Vec<(u32, u32)>,
     pub whole: Option<(u64, u64)>,
     pub(super) is_complete: bool,
 }
+
+/// See `Wait` in the viewer's `data.js`.
+#[derive(Debug, Serialize)]
+struct Wait(u32, u32, u64, Option<u64>, PacketNumber, Option<String>);
 
 /// Entries with the same payload share it, so its address stands for its text.
 fn payload_key(entry: &Entry) -> (usize, u32) {
     (Arc::as_ptr(&entry.payload).addr(), entry.kind)
 }
 
+fn shortened(text: String, entry: &Entry) -> String {
+    match text.char_indices().nth(MAX_TEXT_CHARS) {
+        Some((at, _)) => format!("{}… ({} bytes)", &text[..at], entry.payload.len()),
+        None => text,
+    }
+}
+
 impl Chains {
-    fn text(&self, entry: &Entry) -> String {
-        let is_known = self.log.kinds[entry.kind as usize].is_known;
-        let text = Calls::text_of(&entry.payload, entry.connection, is_known);
-        match text.char_indices().nth(MAX_TEXT_CHARS) {
-            Some((at, _)) => format!("{}… ({} bytes)", &text[..at], entry.payload.len()),
-            None => text,
+    /// The kind and content of each call, answer or message in a packet.
+    fn parts(&self, entry: &Entry) -> Vec<String> {
+        let kind = &self.log.kinds[entry.kind as usize];
+        if !kind.is_known {
+            return vec![format!("{}({})", kind.name, shortened(whole_payload(&entry.payload), entry))];
+        }
+        let mut first = Calls::details_of(&entry.payload, entry.connection);
+        let further = std::mem::take(&mut first.further);
+        (first.function, first.is_answer) = (kind.name.clone(), kind.is_answer);
+        let mut parts = Vec::new();
+        for (place, part) in [first].into_iter().chain(further).enumerate() {
+            let text = shortened(part.text, entry);
+            parts.push(match (part.is_answer, place) {
+                (false, _) => format!("{}({text})", part.function),
+                (true, 0) => format!("{} → {text}", part.function),
+                (true, _) => format!("→ {text}"),
+            });
+        }
+        parts
+    }
+
+    fn title(&self, entry: &Entry) -> String {
+        self.parts(entry).join(" and ")
+    }
+
+    /// Adds waits to the columns of their messages.
+    pub(super) fn add_waits(&self, columns: &mut Columns, waits: &[&Period]) {
+        let mut parts = FxHashMap::default();
+        for period in waits {
+            let (packet, place) = period.request.unwrap_or_default();
+            let own = self.log.index_of(packet).and_then(|index| {
+                let parts = parts.entry(index).or_insert_with(|| self.parts(&self.log.entries[index]));
+                if parts.len() > 1 { parts.get(place).cloned() } else { None }
+            });
+            columns.waits.push(Wait(period.caller.0, period.to, period.began, period.ended, packet, own));
         }
     }
 
@@ -63,13 +108,7 @@ impl Chains {
         let mut known = FxHashMap::default();
         move |entry| {
             *known.entry(payload_key(entry)).or_insert_with(|| {
-                let (kind, text) = (&self.log.kinds[entry.kind as usize], self.text(entry));
-                let title = if kind.is_answer {
-                    format!("{} → {text}", kind.name)
-                } else {
-                    format!("{}({text})", kind.name)
-                };
-                let title = title.to_lowercase();
+                let title = self.title(entry).to_lowercase();
                 title.match_indices(&words).any(|(at, _)| {
                     let is_joined_before = words.starts_with(is_letter) && title[..at].ends_with(is_letter);
                     let is_joined_after =
@@ -98,7 +137,7 @@ impl Chains {
         chosen.sort_by_key(|(entry, _)| entry.sent);
 
         let mut columns = Columns::default();
-        let (mut by_payload, mut by_text) = (FxHashMap::default(), FxHashMap::default());
+        let (mut by_payload, mut by_title) = (FxHashMap::default(), FxHashMap::default());
         let mut kinds = BTreeMap::new();
         let (mut last_packet, mut last_sent) = (0, 0);
         for (index, (entry, chain)) in chosen.into_iter().enumerate() {
@@ -130,10 +169,10 @@ impl Chains {
                 ));
                 columns.kinds.len() as u32 - 1
             }));
-            columns.text.push(*by_payload.entry(payload_key(entry)).or_insert_with(|| {
-                *by_text.entry(self.text(entry)).or_insert_with_key(|text| {
-                    columns.texts.push(text.clone());
-                    columns.texts.len() as u32 - 1
+            columns.title.push(*by_payload.entry(payload_key(entry)).or_insert_with(|| {
+                *by_title.entry(self.title(entry)).or_insert_with_key(|title| {
+                    columns.titles.push(title.clone());
+                    columns.titles.len() as u32 - 1
                 })
             }));
         }
@@ -145,6 +184,10 @@ impl Chains {
         let (first, last) = self.limits().unwrap_or((0, FOREVER));
         let first = if log.has_dropped { first + 1 } else { 0 };
         let last = if log.is_full { last.saturating_sub(1) } else { FOREVER };
+        let is_of_chosen = |period: &&Period| {
+            period.request.and_then(|(packet, _)| log.index_of(packet)).is_some_and(|index| is_chosen[index])
+        };
+        self.add_waits(&mut columns, &Vec::from_iter(self.waits.iter().filter(is_of_chosen)));
         columns.whole =
             whole.map(|(from, to)| (from.max(first), to.min(last))).filter(|(from, to)| from <= to);
         columns

@@ -30,6 +30,12 @@ const PERIOD_BYTES: usize = PAGE_BYTES / 16;
 /// A chain of this size is worth having in part.
 const LARGE_CHAIN_BYTES: usize = PAGE_BYTES / 8;
 
+/// A page has this many waits for calls that are in no message.
+const MAX_UNSENT_CALLS: usize = 50_000;
+
+/// The part of a call that isn't shown is about this long.
+const ENVELOPE_BYTES: usize = 30;
+
 /// What a served page lacks.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -48,7 +54,7 @@ fn size(entry: &Entry) -> usize {
     // Text is longer than its encoding, but equal texts are written once, and most of a call's envelope isn't shown.
     let text = match entry.call {
         _ if entry.is_repeated => 0,
-        Some(_) => entry.payload.len().saturating_sub(40),
+        Some(_) => entry.payload.len().saturating_sub(ENVELOPE_BYTES),
         None => entry.payload.len() * 3 / 2,
     };
     ENTRY_BYTES + text.min(MAX_TEXT_CHARS)
@@ -107,7 +113,15 @@ impl Chains {
             Some(missing) if is_backwards => (missing + 1, u64::MAX),
             Some(missing) => (*asked.start(), missing.saturating_sub(1)),
         };
-        self.columns(&choice.is_chosen, &log.rescued, Some(whole))
+        let mut columns = self.columns(&choice.is_chosen, &log.rescued, Some(whole));
+        let mut unsent = self.waits.iter().filter(|wait| {
+            wait.request.is_none()
+                && wait.began <= *asked.end()
+                && wait.ended.is_none_or(|ended| ended >= *asked.start())
+        });
+        self.add_waits(&mut columns, &Vec::from_iter(unsent.by_ref().take(MAX_UNSENT_CALLS)));
+        columns.waits_until = unsent.next().map(|wait| wait.began);
+        columns
     }
 
     /// The messages for a request; if they are too many, the first ones.

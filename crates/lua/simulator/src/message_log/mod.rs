@@ -12,6 +12,7 @@
 mod chains;
 mod columns;
 mod excerpt;
+mod siblings;
 mod traffic;
 mod values;
 mod waits;
@@ -177,12 +178,14 @@ impl MessageLog {
             Observation::Packet(ref packet) => self.add(packet),
             Observation::Step(step) => self.step(step),
             Observation::Call { at, node, thread, event, cause } => {
+                let now = microseconds(at);
                 let received = self.causes.received_by(node, cause);
-                if let Some(end) = self.waits.add_event((node, thread), event, cause, received)
+                if let Some(end) = self.waits.add_event(((node, thread), now), event, cause, received)
                     && let Some(entry) = self.entry_mut(end.packet)
+                    && !entry.has_timed_out
                 {
-                    entry.pending = microseconds(at).saturating_sub(entry.sent).max(1) as i64;
-                    entry.has_timed_out |= end.has_timed_out;
+                    entry.pending = now.saturating_sub(entry.sent).max(1) as i64;
+                    entry.has_timed_out = end.has_timed_out;
                 }
             }
             _ => {}
@@ -248,7 +251,10 @@ impl MessageLog {
             self.store_payload(whole.as_deref().unwrap_or(packet.bytes), &mut entry);
         }
         self.entries.push(entry);
-        if self.entries.len() >= MAX_ENTRIES || self.payload_bytes >= MAX_PAYLOAD_BYTES {
+        if self.entries.len() >= MAX_ENTRIES
+            || self.payload_bytes >= MAX_PAYLOAD_BYTES
+            || self.waits.is_full()
+        {
             self.make_room();
         }
     }
@@ -269,7 +275,7 @@ impl MessageLog {
         // A large request begins with a part that doesn't tell its call.
         if content.is_known && !is_answer && (is_ping || !content.is_upkeep()) {
             let calls = 1 + content.further.len();
-            if self.waits.add_request((packet.from, packet.to), entry.packet, calls) {
+            if self.waits.add_request((packet.from, packet.to), entry.packet, entry.sent, calls) {
                 entry.pending = -1;
             }
         }
@@ -348,11 +354,12 @@ impl MessageLog {
         let older = &self.entries[..self.entries.len() / 2];
         let from = self.period.as_ref().map_or(u64::MAX, |period| *period.start());
         let count = older.iter().take_while(|entry| entry.sent < from).count();
-        if count < older.len() / 4 {
+        if count <= older.len() / 4 {
             self.is_full = true;
             return;
         }
         self.has_dropped = true;
+        self.waits.drop_before(self.entries[count].sent);
         for entry in self.entries.drain(..count) {
             if !entry.is_repeated && entry.is_message {
                 self.payload_bytes -= entry.payload.len();

@@ -176,6 +176,12 @@ impl Evidence {
     }
 }
 
+/// The number of a message's fields whose contents another message has too, in any place.
+pub(super) fn common_fields(log: &MessageLog, one: &Entry, other: &Entry) -> usize {
+    let [own, others] = [one, other].map(|entry| fields(entry, log.kinds[entry.kind as usize].is_known));
+    own.iter().filter(|(_, contents)| others.iter().any(|(_, other)| other == contents)).count()
+}
+
 fn combine(seed: u64, hash: u64) -> u64 {
     xxh3_64_with_seed(&hash.to_le_bytes(), seed)
 }

@@ -2,12 +2,15 @@
 //!
 //! When a hop of a lookup times out, the lookup goes on from a timer, which no packet has caused. The caller's events say
 //! which call that timer belongs to, so the path stays in one piece.
+//!
+//! Usually a wait begins with a packet of its own, which is all that the log needs. The other waits are kept as [`Period`]s: a call
+//! may wait for its turn or for a connection, and `splay.rpcq` puts several calls into one packet.
 
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 use splay_drivers::driver::{CallEvent, Cause};
 
-use super::Link;
+use super::{Link, MAX_ENTRIES};
 use crate::addresses::position;
 use crate::causes::PacketNumber;
 
@@ -18,11 +21,23 @@ const KNOWN_TIMERS: usize = 100_000;
 type Caller = (u32, u64);
 
 struct Wait {
-    to: u32,
-    /// `None`: it hasn't left yet, for example because there is no connection.
-    request: Option<PacketNumber>,
+    period: Period,
+    /// Its request tells all about it.
+    is_plain: bool,
     /// What the code that made the call follows from.
     before: Option<(PacketNumber, Link)>,
+}
+
+/// The time for which a node waits for a call, in microseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Period {
+    pub began: u64,
+    pub caller: Caller,
+    pub to: u32,
+    /// `None`: it lasts to the end of the run, or of the node's life.
+    pub ended: Option<u64>,
+    /// The packet, and the place of this call in it. `None`: it hasn't left.
+    pub request: Option<(PacketNumber, usize)>,
 }
 
 /// A caller has stopped waiting for the answer to this packet.
@@ -37,6 +52,8 @@ pub(super) struct Waits {
     open: FxHashMap<Caller, Wait>,
     /// By caller and callee: the threads whose requests haven't left, the oldest first.
     unsent: FxHashMap<(u32, u32), SmallVec<u64, 2>>,
+    /// The waits that have ended, except the plain ones.
+    ended: Vec<Period>,
     timers: FxHashMap<Cause, (PacketNumber, Link)>,
     older_timers: FxHashMap<Cause, (PacketNumber, Link)>,
 }
@@ -45,41 +62,48 @@ impl Waits {
     /// `step` is running, and has `received` a packet.
     pub fn add_event(
         &mut self,
-        caller: Caller,
+        (caller, now): (Caller, u64),
         event: CallEvent,
         step: Cause,
         received: Option<PacketNumber>,
     ) -> Option<End> {
         match event {
-            CallEvent::Begins(address) => {
-                // After a crash, the node's new threads have the numbers of the old ones.
-                self.remove(caller);
+            CallEvent::Queues(address) | CallEvent::Begins(address) => {
+                // The call may have had its turn to wait for. After a crash, the node's new threads have the numbers of the old ones.
+                self.remove(caller, now);
                 let to = position(address.to_canonical());
                 let before =
                     received.map(|packet| (packet, Link::Receipt)).or_else(|| self.continued_by(step));
-                self.open.insert(caller, Wait { to, request: None, before });
-                self.unsent.entry((caller.0, to)).or_default().push(caller.1);
+                let period = Period { began: now, caller, to, ended: None, request: None };
+                self.open.insert(caller, Wait { period, is_plain: false, before });
+                if matches!(event, CallEvent::Begins(_)) {
+                    self.unsent.entry((caller.0, to)).or_default().push(caller.1);
+                }
                 None
             }
             CallEvent::Repeats => {
-                let request = self.open.get(&caller)?.request?;
+                let (request, _) = self.open.get(&caller)?.period.request?;
                 self.add_timer(step, (request, Link::Retry));
                 None
             }
             CallEvent::TimesOut => {
-                let Wait { request, before, .. } = self.remove(caller)?;
-                self.add_timer(step, request.map(|packet| (packet, Link::Timeout)).or(before)?);
-                Some(End { packet: request?, has_timed_out: true })
+                let Wait { period, before, .. } = self.remove(caller, now)?;
+                self.add_timer(step, period.request.map(|(packet, _)| (packet, Link::Timeout)).or(before)?);
+                Some(End { packet: period.request?.0, has_timed_out: true })
             }
-            CallEvent::Ends => Some(End { packet: self.remove(caller)?.request?, has_timed_out: false }),
+            CallEvent::Ends => {
+                Some(End { packet: self.remove(caller, now)?.period.request?.0, has_timed_out: false })
+            }
         }
     }
 
     /// Adds a packet with this number of calls. Returns whether a thread waits for it; it doesn't if the packet is a retry.
-    pub fn add_request(&mut self, ends: (u32, u32), packet: PacketNumber, calls: usize) -> bool {
+    pub fn add_request(&mut self, ends: (u32, u32), packet: PacketNumber, sent: u64, calls: usize) -> bool {
         let Some(mut threads) = self.unsent.remove(&ends) else { return false };
-        for thread in threads.drain(..calls.min(threads.len())) {
-            self.open.get_mut(&(ends.0, thread)).expect("an unsent call is open").request = Some(packet);
+        for (place, thread) in threads.drain(..calls.min(threads.len())).enumerate() {
+            let wait = self.open.get_mut(&(ends.0, thread)).expect("an unsent call is open");
+            wait.period.request = Some((packet, place));
+            wait.is_plain = calls == 1 && wait.period.began == sent;
         }
         if !threads.is_empty() {
             self.unsent.insert(ends, threads);
@@ -92,6 +116,24 @@ impl Waits {
         self.timers.get(&step).or_else(|| self.older_timers.get(&step)).copied()
     }
 
+    /// Whether the ended waits take as much room as they may.
+    pub fn is_full(&self) -> bool {
+        self.ended.len() >= MAX_ENTRIES
+    }
+
+    /// Forgets the waits that have ended before a time.
+    pub fn drop_before(&mut self, time: u64) {
+        self.ended.retain(|period| period.ended.is_none_or(|ended| ended >= time));
+    }
+
+    /// All waits except the plain ones, in the order in which they began.
+    pub fn take_periods(&mut self) -> Vec<Period> {
+        let mut periods = std::mem::take(&mut self.ended);
+        periods.extend(self.open.values().filter(|wait| !wait.is_plain).map(|wait| wait.period));
+        periods.sort_unstable();
+        periods
+    }
+
     fn add_timer(&mut self, step: Cause, call: (PacketNumber, Link)) {
         if self.timers.len() == KNOWN_TIMERS {
             self.older_timers = std::mem::take(&mut self.timers);
@@ -101,10 +143,13 @@ impl Waits {
         }
     }
 
-    fn remove(&mut self, caller: Caller) -> Option<Wait> {
+    fn remove(&mut self, caller: Caller, now: u64) -> Option<Wait> {
         let wait = self.open.remove(&caller)?;
-        let ends = (caller.0, wait.to);
-        if wait.request.is_none()
+        if !wait.is_plain && wait.period.began < now && !self.is_full() {
+            self.ended.push(Period { ended: Some(now), ..wait.period });
+        }
+        let ends = (caller.0, wait.period.to);
+        if wait.period.request.is_none()
             && let Some(mut threads) = self.unsent.remove(&ends)
         {
             threads.retain(|thread| *thread != caller.1);

@@ -21,6 +21,8 @@ pub enum Step<'a> {
 /// What happens to a remote call at its caller. Packets alone don't tell how long it waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CallEvent {
+    /// The call to this address waits for its turn, because too many others are under way.
+    Queues(IpAddr),
     /// The request is about to be sent to this address.
     Begins(IpAddr),
     /// It is about to be sent again.

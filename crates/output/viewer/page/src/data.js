@@ -39,6 +39,12 @@
  */
 
 /**
+ * A call that doesn't leave at once in a packet of its own: caller, callee, start, end, packet, and its title if it shares that
+ * packet. The packet is 0 while the call waits for its turn, or if it never gets a connection.
+ * @typedef {[number, number, number, number | null, number, string | null]} Wait
+ */
+
+/**
  * Single messages, in the order of sending.
  * @typedef {object} MessageColumns
  * @property {number[]} packet Its number in the run, minus that of the message before.
@@ -50,14 +56,16 @@
  * @property {number[]} from
  * @property {number[]} to
  * @property {number[]} kind Index in `kinds`.
- * @property {number[]} text Index in `texts`.
+ * @property {number[]} title Index in `titles`.
  * @property {number[]} call Number of the remote call; -1: it is none.
  * @property {number[]} cause The packet whose receipt ran its code is N packets before it; 0: there is none.
  * @property {number[]} parent The same for the packet that it follows in its chain; 0: that is its cause.
  * @property {number[]} link How it follows from its parent: see `LINKS` in messages.js.
  * @property {number[]} chain The same for all messages of a broadcast, a lookup or an exchange; -1: unknown.
  * @property {[string, boolean, boolean][]} kinds Function or kind, whether it is an answer, and whether nodes pass on its value.
- * @property {string[]} texts Arguments or results.
+ * @property {string[]} titles Kinds with their arguments or results.
+ * @property {Wait[]} waits They take the place of `pending` for their packets.
+ * @property {number | null} waitsUntil From here on, calls that are in no message may be missing.
  * @property {[number, number][]} partial The chains of which some messages are missing here, each with its full size.
  * @property {[number, number] | null} whole A period of which no message is missing.
  * @property {boolean} isComplete A server's response has all messages that were asked for.

@@ -5,7 +5,7 @@
 import { PLAIN_MESSAGE, messageWords } from "#styles";
 
 /** Transports of remote calls send these by themselves. */
-const UPKEEP = ["free", "ping"];
+const UPKEEP = ["free()", "ping()", "ping → "];
 
 /** In the order of their numbers in the columns. */
 const LINKS = /** @type {const} */ (["receipt", "timeout", "retry", "value", "answer"]);
@@ -59,21 +59,14 @@ export function readMessages(run, columns) {
   const wordsOf = messageWords(run.words.messages);
   const explained = new Set(run.data.explanation?.lines.flatMap((line) => line.messages));
   const timeouts = new Set(columns.timeouts);
-  /** @type {Map<number, {title: string, words: ReturnType<typeof wordsOf>}>} By text and kind. */
-  const contents = new Map();
+  const words = columns.titles.map(wordsOf);
   let [packet, sent] = [0, 0];
   return columns.sent.map((gap, index) => {
     sent += gap;
     packet += columns.packet[index];
     const [kind, isAnswer, carriesValue] = columns.kinds[columns.kind[index]];
-    const text = columns.texts[columns.text[index]];
-    const key = columns.text[index] * columns.kinds.length + columns.kind[index];
-    let content = contents.get(key);
-    if (!content) {
-      const title = isAnswer ? `${kind} → ${text}` : `${kind}(${text})`;
-      content = { title, words: wordsOf(title) };
-      contents.set(key, content);
-    }
+    const title = columns.titles[columns.title[index]];
+    const own = words[columns.title[index]];
     const to = columns.to[index];
     const took = columns.took[index];
     const waited = columns.waited[index];
@@ -81,7 +74,7 @@ export function readMessages(run, columns) {
     const arrives = sent + (took < 0 ? run.latency : took);
     const lostAt = lossOf(run, { to, arrives, took, waited });
     // A program can have a message of its own with such a name.
-    const isUpkeep = UPKEEP.includes(kind) && text === "" && columns.call[index] < 0;
+    const isUpkeep = UPKEEP.includes(title) && columns.call[index] < 0;
     const cause = columns.cause[index] && packet - columns.cause[index];
     return {
       packet,
@@ -94,9 +87,9 @@ export function readMessages(run, columns) {
       kind,
       isAnswer,
       carriesValue,
-      title: content.title,
-      label: content.words?.label ?? (isAnswer ? `${kind} →` : kind),
-      style: content.words?.style ?? run.kindStyles.get(kind) ?? PLAIN_MESSAGE,
+      title,
+      label: own?.label ?? (isAnswer ? `${kind} →` : kind),
+      style: own?.style ?? run.kindStyles.get(kind) ?? PLAIN_MESSAGE,
       isQuiet: (isUpkeep || run.words.quiet.includes(kind)) && !explained.has(packet),
       call: columns.call[index],
       awaitedUntil: pending === 0 ? null : pending < 0 ? Infinity : sent + pending,

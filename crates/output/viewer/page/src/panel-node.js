@@ -1,6 +1,7 @@
 // The panel of the selected node: its present state, its messages, its lines and its connections.
 
 /** @import { App } from "#app" */
+/** @import { Wait } from "#data" */
 /** @import { Message } from "#messages" */
 /** @import { Node, Run } from "#run" */
 import { html } from "#dom";
@@ -89,14 +90,6 @@ function messageLists(app, run, number) {
   const all = run.messagesOf(number);
   const sent = all.filter((message) => message.from === number);
   const coming = all.filter((message) => message.to === number);
-  // A crash ends the waits of a node.
-  const life = run.nodes.get(number)?.lives.findLast(([start]) => start <= time) ?? [0, null];
-  const waiting = sent.filter(
-    (call) =>
-      life[0] <= call.sent &&
-      call.sent <= time &&
-      time < Math.min(call.awaitedUntil ?? 0, life[1] ?? Infinity),
-  );
   /** @type {(title: string, messages: Message[], timeOf: (message: Message) => number) => HTMLElement | null} */
   const list = (title, messages, timeOf) => {
     const sorted = messages.toSorted((a, b) => timeOf(a) - timeOf(b));
@@ -110,9 +103,7 @@ function messageLists(app, run, number) {
   const lacking = Number.isFinite(lack) ? `${count(lack)} of its ${count(all.length + lack)}` : "some of its";
   return [
     lack > 0 && lackNote(app, run, `This page lacks ${lacking} messages.`),
-    pagedList(app, "Waiting for", waiting, (call) =>
-      messageRow(app, run, call, { remark: `for ${duration(time - call.sent)} so far` }),
-    ),
+    ...waitingList(app, run, number, sent),
     pagedList(
       app,
       "In flight to it",
@@ -132,6 +123,44 @@ function messageLists(app, run, number) {
       coming.filter((message) => message.lostAt),
       (message) => message.sent,
     ),
+  ];
+}
+
+/**
+ * @param {App} app
+ * @param {Run} run
+ * @param {number} number
+ * @param {Message[]} sent
+ */
+function waitingList(app, run, number, sent) {
+  const { time } = app;
+  const own = run.waits.filter(([from]) => from === number);
+  const listed = new Set(own.map(([, , , , packet]) => packet));
+  /** @type {Wait[]} */
+  const plain = sent
+    .filter((call) => call.awaitedUntil !== null && !listed.has(call.packet))
+    .map((call) => [number, call.to, call.sent, call.awaitedUntil, call.packet, null]);
+  // A crash ends the waits of a node.
+  const [born, died] = run.nodes.get(number)?.lives.findLast(([start]) => start <= time) ?? [0, null];
+  const waiting = [...own, ...plain]
+    .filter(
+      ([, , began, ended]) =>
+        born <= began && began <= time && time < Math.min(ended ?? Infinity, died ?? Infinity),
+    )
+    .sort((a, b) => a[2] - b[2]);
+  /** @param {Wait} wait */
+  const render = ([, to, began, , packet, title]) => {
+    const message = run.byPacket.get(packet);
+    const remark = `for ${duration(time - began)} so far${message && message.sent <= time ? "" : "; not sent yet"}`;
+    if (message && title === null) return messageRow(app, run, message, { at: began, remark });
+    const select = () => (message ? app.select({ run, message }) : app.select({ run, node: to }));
+    return row([began, `${number} → ${to}`, title ?? "a call", remark], select);
+  };
+  const { waitsUntil } = run.data.messages;
+  const lack = "From here on, this page lacks calls that were never sent. Choose a period with --from and --to.";
+  return [
+    waitsUntil !== null && time >= waitsUntil && html("p", { class: "omissions" }, lack),
+    pagedList(app, "Waiting for", waiting, render),
   ];
 }
 

@@ -4,11 +4,16 @@
 /** @import { Message } from "#messages" */
 /** @import { Tree } from "#tree" */
 import { html } from "#dom";
-import { count, counted, duration } from "#format";
+import { count, counted, duration, seconds } from "#format";
 import { lackNote, messageRow, nodeLink, pagedList } from "#lists";
 
 /** Up to this number of messages, the list of all of them is open. */
 const MAX_OPEN_MESSAGES = 30;
+
+/** @param {[number, number]} logged */
+const beyondLog = ([from, to]) =>
+  `Only the messages from ${seconds(from)} to ${seconds(to)} are known, so it may have started earlier or gone further. ` +
+  "Choose another period with --from and --to.";
 
 /** @param {Tree} tree */
 function sentence(tree) {
@@ -54,6 +59,7 @@ export function treePanel(app, tree, selected) {
   return [
     html("h3", {}, "Where it went"),
     lacking > 0 && lackNote(app, run, `This page lacks ${counted(lacking, "message")} of this chain.`),
+    run.data.logged && html("p", { class: "omissions" }, beyondLog(run.data.logged)),
     html(
       "p",
       { class: "reach" },

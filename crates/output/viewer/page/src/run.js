@@ -1,6 +1,6 @@
 // One run: its nodes and messages, and the questions that the views ask about them.
 
-/** @import { Change, MessageColumns, NodeData, RunData, State } from "#data" */
+/** @import { Change, MessageColumns, NodeData, RunData, State, Wait } from "#data" */
 /** @import { Message } from "#messages" */
 import { Census } from "#census";
 import { readMessages } from "#messages";
@@ -130,12 +130,15 @@ export class Run {
     this.wholePeriods = [];
     /** @type {Map<number, number>} By chain: its size, if the page has had only a part of it. */
     this.chainSizes = new Map();
+    /** @type {Wait[]} */
+    this.waits = [];
     this.messageCount = data.traffic.kinds.flatMap((kind) => kind.sent).reduce((sum, sent) => sum + sent, 0);
     this.addMessages(data.messages);
   }
 
   /** @param {MessageColumns} columns */
   addMessages(columns) {
+    this.waits = this.waits.concat(columns.waits.filter(([, , , , packet]) => !this.byPacket.has(packet)));
     const added = readMessages(this, columns).filter((message) => !this.byPacket.has(message.packet));
     for (const message of added) {
       this.byPacket.set(message.packet, message);

@@ -36,7 +36,7 @@ export function runOf(size, changes, more = {}) {
       finished: times.map(() => 0),
       exactUntil: null,
     },
-    messages: { sent: [], took: [], partial: [], whole: null },
+    messages: { sent: [], took: [], titles: [], waits: [], partial: [], whole: null },
     traffic: { kinds: [] },
     faults: [],
     lines: [],

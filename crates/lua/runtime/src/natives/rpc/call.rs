@@ -182,6 +182,9 @@ impl<C: Carrier> Pending<C> {
             let max = common.setting(cx.main_stack(), c"max");
             if max.is_some_and(|max| common.in_flight.get() as f64 >= max) {
                 common.waiting.borrow_mut().push_back(self.thread);
+                if let Some(to) = self.outgoing.to {
+                    cx.announce_call(self.thread, CallEvent::Queues(to.ip()));
+                }
                 return Ok(());
             }
             common.in_flight.set(common.in_flight.get() + 1);
