@@ -1,6 +1,11 @@
 --- Manages the TCP connections beneath the reliable links of `splay.messages`. A connection carries
 --- at most one link in each direction, whichever end has opened it. The wire format is described in
 --- docs/reference/wire-formats.md.
+---
+--- Two nodes share one connection because a node behind NAT can't accept a second one for replies.
+--- Closing a link therefore takes a handshake. An exiting instance also has to wait for its peers,
+--- since a reply that reaches a closed socket makes the kernel discard that socket's unsent data.
+--- Two nodes that dial each other simultaneously may keep both connections.
 
 local core = require "splay.messages_core"
 local events, socket = require "splay.events", require "splay.socket"

@@ -6,6 +6,9 @@
 //!
 //! Orders and reports are labelled with the controller's time. A job converts them with the lead that the controller had at its
 //! start, so nothing that happens to the controller's clock afterwards affects its times, unless that clock is the reference.
+//!
+//! The probes between machines also detect outages. To limit their cost, each machine monitors at most 64
+//! others.
 
 pub mod peers;
 

@@ -1,4 +1,7 @@
 //! The SPLAY daemon: joins a controller and hosts its jobs' instances on one machine.
+//!
+//! The tokio runtime is single-threaded, because the kernel kills a jobd when the thread that spawned it
+//! exits. Clock probes and blocking file work run on other threads, which must never spawn a jobd.
 
 mod check;
 mod clock;

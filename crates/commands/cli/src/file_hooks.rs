@@ -1,6 +1,9 @@
 //! Stands in for the functions of the C library that use a file or an environment variable by its name, and passes the name to
 //! [`splay_files`]. LuaJIT, the runtime, C modules and `ffi` all call these
 //! functions. `build.rs` gives each hook the names of the functions that it replaces.
+//!
+//! The hooks record what a run reads, and redirect paths to the snapshot, or with `--on` to the mirror.
+//! Wrapping Lua's functions instead would miss C modules. The hooks need a dynamically linked C library.
 
 use std::borrow::Cow;
 use std::ffi::{CStr, CString, OsStr, c_char, c_int, c_void};

@@ -1,4 +1,7 @@
 //! Everything that this process knows about the user's files, with one entry for each absolute path.
+//!
+//! The files to save in a recording or an archive, and those whose change makes a stored run stale, are all
+//! looked up here.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;

@@ -11,6 +11,8 @@
 //!   second run needs its output too.
 //!
 //! People edit modules far more often than programs do. So a module only counts as a command's work if the command names it as well.
+//!
+//! Stamps can't tell a command's work from an edit that was made while it ran.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;

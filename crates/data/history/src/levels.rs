@@ -7,6 +7,9 @@
 //!
 //! If a value was written more than once, a read doesn't identify its writer, so this file searches through the possibilities.
 //! It also reduces a violation to a set of operations from which none can be removed.
+//!
+//! Linearizability of single objects, or of transactions that repeat a value, has its own search, which
+//! follows real time. `tests/levels/definitions.rs` states each level by brute force.
 
 mod execution;
 mod graph;

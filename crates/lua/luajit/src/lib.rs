@@ -1,5 +1,15 @@
 //! LuaJIT as SPLAY needs it: `build.rs` compiles it with the changes and options that simulations and the watchdog rely on.
 //! `mlua` finds its functions here. Every crate that uses `mlua` names this one: `use splay_luajit as _;`.
+//!
+//! LuaJIT lets a program yield across `pcall`, iterators and metamethods. The price is that SPLAY is tied to
+//! one version of it: the runtime reads its memory and rewrites its bytecode, and `luajit.patch` has to be
+//! carried over to each new one.
+//!
+//! The patch keeps the order of `pairs` independent of the heap (see `keys.h`), and skips the few
+//! optimizations in which compiled code differs from the interpreter. Editing a library therefore can't
+//! reorder a user's tables, and a simulation can choose its collector and compiler for speed alone. The patch
+//! also refuses bit operators and conversions that would lose bits, and lets a coroutine wait during a debug
+//! hook.
 
 use std::ffi::c_char;
 use std::sync::atomic::{AtomicPtr, Ordering};

@@ -6,6 +6,8 @@
 //!
 //! The linker prefers these definitions for the whole program. That covers LuaJIT's interpreter, its compiler and its constant
 //! folding, and also Rust's `f64::ln` and its relatives, with which the simulator draws its delays.
+//!
+//! The price is a slower `^`.
 
 macro_rules! define {
     ($($name:ident($($argument:ident),+) = $portable:ident;)+) => {

@@ -1,4 +1,7 @@
 //! Immutable bytes that any number of connections can hold at once, so that a message for many receivers is in memory only once.
+//!
+//! A frame keeps each string of 8 KiB or more as a separate part, connections hold reference-counted slices
+//! of the one copy, and Lua's string interning merges the receivers' strings in a shared state.
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, Range};

@@ -2,6 +2,9 @@
 //!
 //! The controller does this to store the job's verdict. A command that waits for the job does it too, because its controller may
 //! find the history too large. They agree because both use these rules, and a search counts steps, not time.
+//!
+//! To avoid false alarms, a violation has to survive widening each operation's interval by its machine's
+//! clock uncertainty.
 
 use std::time::Duration;
 

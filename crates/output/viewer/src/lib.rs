@@ -15,6 +15,9 @@
 //! Contents are cut after 4,000 characters. Calls that `rpcq` sends in one packet appear as the first of
 //! them. Bytes of a connection count only as remote calls or as messages of `splay.messages`. A node that has
 //! ended well keeps its last status.
+//!
+//! The JavaScript has no build step. The page embeds the modules' sources in an import map, so users don't
+//! need any JavaScript tooling.
 
 #![forbid(unsafe_code)]
 

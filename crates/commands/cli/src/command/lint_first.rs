@@ -1,5 +1,8 @@
 //! Lints a program before a command runs it, and warns about the mistakes that are certain. The command then carries on exactly as it
 //! would have without the warnings.
+//!
+//! The linter runs in a forked process, so that a slow check can be abandoned, and the files that it reads
+//! don't count as the run's inputs. The runs that make up a sweep, a hunt or an experiment skip this step.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};

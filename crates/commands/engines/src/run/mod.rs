@@ -1,4 +1,10 @@
 //! `splay run`: runs all instances of an application in this process, over real sockets.
+//!
+//! LuaJIT's compiler is on for up to 64 instances (`--jit auto`). It speeds up pure Lua code, but every Lua
+//! state needs memory for its own machine code. Most protocols don't benefit, because every call and every
+//! thread starts with a new function, and that ends a trace. It's off in the sandbox, because a compiler bug
+//! could let a program escape. Instances without the compiler are also *compact*: they collect garbage
+//! eagerly and fill their node lists lazily.
 
 pub mod args;
 mod attached;

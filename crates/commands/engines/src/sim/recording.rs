@@ -6,6 +6,9 @@
 //!
 //! Every release's recordings have to be listed and extracted, but options come and go. So [`Header`] and [`SavedProgram`] contain
 //! none of the option types, and only a replay parses the spec.
+//!
+//! A recording saves the program, but not SPLAY's libraries, which are tied to the native code of one build.
+//! That's why another release's recording can diverge.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Read, Seek, SeekFrom, Write};

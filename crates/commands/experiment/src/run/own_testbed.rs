@@ -3,6 +3,9 @@
 //! Every job has to measure the same machines, so the sweep can't continue without one of them. When a machine is lost, the runner
 //! stops the jobs in progress, and a new testbed replaces the whole old one as soon as all machines can reach each other again.
 //! [`crate::run::blame`] decides which of the affected jobs are repeated.
+//!
+//! Replacing everything reuses the checks that run at startup, and no job inherits state from before the
+//! outage.
 
 use std::time::{Duration, Instant};
 

@@ -3,6 +3,9 @@
 //! `start` copies the working folder there. The `supervisor` runs the same command line in that copy, and keeps its output.
 //! `follow` shows the output, fetches the results and removes them. The first machine has none of the user's keys, so it reaches
 //! the other machines through `peers`. Under Slurm it uses srun instead, and a batch job runs the command.
+//!
+//! Nothing has to reconnect to the user's machine. In exchange, the folder has to be copied up front, the
+//! controller competes with the first machine's instances, and losing that machine means losing the results.
 
 mod archive;
 mod fetch;

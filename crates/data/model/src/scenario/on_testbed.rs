@@ -1,5 +1,9 @@
 //! The fault script of a job on a testbed. Its machines share no state, yet they must agree on the random targets of each fault.
 //! So each one plays the churn and the faults through before the job starts, which gives the same targets everywhere.
+//!
+//! Faults then don't depend on reaching the controller. The price is that neither the targets nor the node
+//! lists reflect unplanned exits. Churn still comes from the controller, which has to find new seats when a
+//! machine is lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -4,6 +4,9 @@
 //! that is restored byte for byte after every run. Nothing leaks from one run to the next, and a run can be abandoned
 //! at any point, even in the middle of a garbage collection. That's how the budget is enforced: the stack
 //! unwinds past every `pcall`, back to [`Sandbox::run`].
+//!
+//! Every loop in the interpreter counts towards the budget. Lua's errors unwind the stack too, so Rust's
+//! destructors run.
 
 mod bit;
 mod budget;

@@ -1,5 +1,7 @@
 //! The parts of an instance's context that exist from their first use on. An instance that only handles messages has neither,
 //! so that a simulation has room for a million of them.
+//!
+//! Size matters for speed too, because in such a simulation every event is a cache miss.
 
 use std::any::{Any, TypeId};
 use std::cell::{Cell, OnceCell, RefCell};

@@ -1,6 +1,9 @@
 //! Watches the states of simulated instances. Reading a state runs the user's Lua code, which could change variables, draw
 //! random numbers or never return. So each look happens in a copy of the process. One look reads all instances that have run,
 //! when the first of them is about to run again.
+//!
+//! A look costs a millisecond or two. The copy first detaches itself from the run's open files
+//! (`fork/isolation.rs`).
 
 use std::io;
 use std::time::Duration;

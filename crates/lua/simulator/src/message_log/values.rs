@@ -13,6 +13,9 @@
 //!
 //! An iterative lookup forwards nothing, but repeats its key in all calls. That key separates lookups that one thread
 //! makes in a row.
+//!
+//! Programs therefore needn't tag their messages. But the law can only be tested on the whole run, so the
+//! simulator keeps a log of up to two million messages for a page.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use smallvec::SmallVec;

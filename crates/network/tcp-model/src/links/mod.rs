@@ -12,6 +12,9 @@
 //!
 //! Each link has one queue for the whole run, which holds only the fragments that are really in it. Faults change its rate or
 //! empty it. A large datagram travels as fragments, so it can occupy several links at once, and it's lost with any of them.
+//!
+//! Reserving the whole path when a packet is sent would take fewer events, but gives wrong times on a busy
+//! downlink.
 
 mod link;
 mod packet;

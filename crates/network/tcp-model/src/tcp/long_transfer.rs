@@ -2,6 +2,9 @@
 //!
 //! No program notices the segments in the middle of such a transfer, so they can be handled late and together, each still at
 //! its own time. This doesn't work on a path with limited links, where an acknowledgement has to join the queues on time.
+//!
+//! Unlike a fluid model, this preserves slow start and loss recovery. The price is that any call that touches
+//! the connection has to catch up on the pending segments first.
 
 use super::connection::Connection;
 use super::segment::{Kind, Segment};

@@ -1,6 +1,9 @@
 --- Parses Lua 5.3 source into an outline: what is assigned to each name, how often each name is
 --- read, and which calls there are. `splay.nbd_extras` uses it to tell a script's callbacks from
 --- its own helpers. This file is part of `splay.nbd`.
+---
+--- Scripts for nbdkit don't declare the difference, and a trial run would repeat their side
+--- effects.
 
 local core = require "splay.nbd_core"
 

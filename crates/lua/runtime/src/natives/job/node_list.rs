@@ -4,6 +4,9 @@
 //! `ipairs` and `#` ignore metamethods of tables, so a program must never
 //! have an incomplete table. Instead it gets a *view*, but only where its bytecode shows that the value goes straight into an index,
 //! `#` or `misc.random_pick`. Any other use completes the table, until the runtime [releases](release) it again.
+//!
+//! Lists are filled lazily in shared states, in compact instances, and above 256 nodes. `pairs`, `rawget` and
+//! `setmetatable` ignore metamethods too, so `lualib/splay/partial_job.lua` wraps them.
 
 mod release;
 

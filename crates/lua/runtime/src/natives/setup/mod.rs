@@ -3,6 +3,8 @@
 //! The function has to give the same results in every process of a job, without a message between them. So the first instance that
 //! asks runs it with random numbers that only depend on the job's seed, and with globals that hide which node this is. The results
 //! leave the Lua state ([`stored`]), and stay for the other instances of the process, including those that start much later.
+//!
+//! A Lua state of its own would isolate the function better, but inside an instance it can use every library.
 
 mod inputs;
 mod shared;

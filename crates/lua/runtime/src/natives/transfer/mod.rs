@@ -7,6 +7,9 @@
 //! *receipts*. The sender repairs losses, and limits the parts in flight with TCP's congestion window, so that a protocol's numbers
 //! don't depend on which of the two it uses. Transfers aren't ordered, and the sender gives up on a silent receiver, so protocols still
 //! see datagrams: whole, at most once, or not at all.
+//!
+//! Transfers have their own loss detection, because the TCP model's relies on segments that never overtake
+//! each other.
 
 mod lane;
 mod receiver;

@@ -1,5 +1,7 @@
 //! The libraries that a program can require: native modules, and embedded Lua files, which are compiled once
 //! per process. [`super::package`] has the other modules.
+//!
+//! The compiled libraries keep their line numbers for tracebacks, which costs memory in every Lua state.
 
 use std::ffi::{CString, c_char, c_int};
 use std::fmt::Display;

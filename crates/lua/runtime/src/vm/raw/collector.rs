@@ -1,5 +1,8 @@
 //! Runs the garbage collector of a large shared state in small steps, and prefetches the objects of the next ones. On its
 //! own, LuaJIT follows one pointer after the other, and waits for memory at each. LuaJIT still marks and frees all objects.
+//!
+//! The steps run between one instance and the next. Prefetching makes this module depend on the internal
+//! fields of LuaJIT's collector.
 
 mod marking;
 mod sweeping;

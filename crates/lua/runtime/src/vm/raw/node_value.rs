@@ -1,6 +1,8 @@
 //! Node values: addresses as light userdata. Lua compares them without reading memory, and the collector never sees them.
 //! One has a port and a host. Hosts of 10.0.0.0/8, where simulated instances are, stand for themselves; others are numbers
 //! in a table of the worker.
+//!
+//! Node values need no allocation, but because the collector never sees them, that table can never shrink.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 

@@ -13,6 +13,9 @@
 //! - A borrowed userdata stays on the stack, or in a table there, while it is used. The tests under memcheck look for breaches.
 //!
 //! Any call may raise a Lua error. LuaJIT unwinds with the platform's unwinder, so Rust's destructors run.
+//!
+//! mlua is used only at the edges, and hot paths work on the stack through this wrapper. mlua also runs out
+//! of handles at about 8,000 per state, so coroutines are anchored in a Lua table instead.
 
 mod functions;
 

@@ -1,6 +1,9 @@
 //! Cuts threads that run too long without yielding. The watchdog, one OS thread per process, sets a debug
 //! hook on a state that has exceeded its slice. Slices are measured in CPU time. Short ones cost only two stores
 //! per resume.
+//!
+//! A permanent hook would slow down every program. No hook can interrupt a single pattern match that never
+//! finishes.
 
 use std::ffi::c_int;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};

@@ -7,6 +7,9 @@
 //! types in common. `splay.shared_state` warns a program that asks for something that depends on them.
 //!
 //! They also share library functions without state ([`super::common_functions`]).
+//!
+//! Sharing saves most of an idle instance's memory, so it's the default above 64 instances, unless the run
+//! uses `--sandbox` or `--memory`. A test checks that runs have the same hashes as with separate states.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::ffi::{CStr, c_int};
