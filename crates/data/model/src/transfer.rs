@@ -1,6 +1,26 @@
 //! The datagrams with which layers transfer messages and calls that don't fit into one packet.
 //!
-//! The runtime sends them, while faults and traces need to recognise them. docs/reference/wire-formats.md has the layout.
+//! The runtime sends them, while faults and traces need to recognise them.
+//!
+//! Each begins with the byte `0xc1`, a byte for its form, the transfer's 64-bit number, and a 32-bit number.
+//! All numbers are big-endian. A payload is cut into parts of 1,380 bytes, numbered from 0. Transfers of one
+//! kind to one peer have consecutive numbers, which start at a random one with its highest bit set. The forms
+//! are:
+//!
+//! * 0, a part: the 32-bit number is the part's. The header and the part follow.
+//! * 4: the same, for a part that only needs a receipt if a later one has overtaken it.
+//! * 1, a probe: the number is the probe's. The header follows.
+//! * 3, a receipt: the number is the probe that it answers, or all ones. It's followed by a part number
+//!   before which all parts have arrived (32 bits); a byte whose bit *i* says that the transfer *i* + 1
+//!   before this one is complete; and a bitmap of the parts from that number on, lowest bit first.
+//! * 5, a duplicate: the number is a part that has arrived twice. Nothing follows.
+//!
+//! The header contains the 64-bit XXH3 hash of the call's key (0 for a message), the payload's length (32
+//! bits), a zero byte, and the kind or layer, preceded by one byte for its length.
+//!
+//! A layer's calls are urpc requests whose `type` is `"long"`, or `"redo"` in a retransmission, which allows
+//! a reply in parts. Without `call`, such a request only asks for the reply again. With a measured timeout, a
+//! retransmission's type is `"wait"`. If the handler is still working, the server answers it like a ping.
 
 /// Begins neither a MessagePack value nor a bencoded one.
 const MARK: u8 = 0xc1;

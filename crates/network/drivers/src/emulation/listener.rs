@@ -3,6 +3,9 @@
 //! Other instances reach it through a *tunnel*: a real connection that begins with a greeting, and then carries the segments of an
 //! emulated one. The program can accept that once its emulated handshake is complete. A client outside the job sends no greeting,
 //! and gets an ordinary connection.
+//!
+//! The greeting is `MAGIC` and the client's position as four bytes. `tcp-model/src/tcp/remote.rs` describes
+//! the frames that follow.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};

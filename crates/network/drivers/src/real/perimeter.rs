@@ -4,6 +4,23 @@
 //!
 //! An address does not identify a job: jobs share machines, clients have ephemeral ports, and translation changes both. So a
 //! sender adds a proof, the HMAC of the receiver's address under the job's key. It is useless at any other address.
+//!
+//! The proof is the first 16 bytes of an HMAC-SHA256 of the receiver's port, as two big-endian bytes,
+//! followed by its `ip` exactly as it appears in the node list.
+//!
+//! * In a private job, every TCP stream to one of a node's ports starts with the proof.
+//! * In a public job, calls and pings to the job's machines have the proof in their `job` field instead.
+//! * In both, every datagram to one of a node's ports starts with a 16-byte header, which also names the
+//!   sender in case a router changes its address. A public job leaves it out if there's no room for it.
+//!
+//! The header starts with 10 bytes of the proof. From a socket on a node's port, it continues with that port,
+//! big-endian, and the node's IPv4 address, or zero for the packet's source address. From any other socket,
+//! it continues with two zero bytes and a random 32-bit number that identifies the socket. Replies to such a
+//! socket have a header too, whose HMAC input is those six bytes. In a private job, so do other datagrams to
+//! it, with the usual proof for its port.
+//!
+//! In a private local run, the proof is the run's 16-byte key. It only precedes streams and datagrams to the
+//! sockets of the run's remote calls, messages and layers, and the rest of the header is zero.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::ErrorKind;
