@@ -51,7 +51,8 @@ impl Pool {
     pub async fn acquire(&self) -> Result<Connection, Error> {
         Ok(match self {
             Pool::Sqlite(pool) => Connection::Sqlite(pool.acquire().await?),
-            Pool::Postgres(pool) => Connection::Postgres(pool.acquire().await?),
+            // This future takes 8 kB. Without the box, each splayd's session would keep room for it.
+            Pool::Postgres(pool) => Connection::Postgres(Box::pin(pool.acquire()).await?),
         })
     }
 
@@ -207,5 +208,16 @@ impl<'p> Executor<'p> for &'p Pool {
         'p: 'e,
     {
         async move { self.acquire().await?.prepare_with(sql, types).await }.boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn waiting_for_a_connection_takes_little_room_in_a_session() {
+        let pool = Pool::sqlite("sqlite::memory:", 1, false).unwrap();
+        assert!(size_of_val(&pool.acquire()) < 4096);
     }
 }
