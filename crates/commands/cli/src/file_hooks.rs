@@ -100,7 +100,7 @@ unsafe fn note_and_redirect(
 unsafe fn note_command(command: *const c_char) -> Name {
     // SAFETY: as promised by the caller.
     let text = unsafe { bytes(command) };
-    held_appends::lend_all();
+    held_appends::prepare_command(text);
     shell::begin_command(text);
     let adapted = Ctx::with_running(|cx| cx.disk()?.own_folder.as_ref()?.adapt_command(text));
     let Some(adapted) = adapted.flatten().filter(|_| !command.is_null()) else { return Name::Given(command) };
@@ -312,7 +312,7 @@ unsafe extern "C" fn splay_popen(command: *const c_char, mode: *const c_char) ->
 #[unsafe(no_mangle)]
 unsafe extern "C" fn splay_pclose(pipe: *mut FILE) -> c_int {
     // The command may only start its work now that its input ends.
-    held_appends::lend_all();
+    held_appends::prepare_command(b"");
     // SAFETY: the argument is that of `pclose`.
     let status = unsafe { call_original!(c"pclose", unsafe extern "C" fn(*mut FILE) -> c_int, pipe) };
     end_command();

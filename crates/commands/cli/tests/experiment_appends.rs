@@ -243,7 +243,10 @@ fn an_interrupted_real_run_leaves_no_rows_that_a_shell_command_has_seen() {
 fn a_sweep_stops_before_it_repeats_rows_that_it_cannot_take_back() {
     let absolute = "add(io.open(io.popen 'pwd':read() .. '/rows.csv', 'a'))";
     let sorted = "add(io.open('rows.csv', 'a')) os.execute 'echo 0 >> rows.csv; sort -o rows.csv rows.csv'";
-    for (steps, engine) in [(absolute, "sim"), (absolute, "run"), (sorted, "run")] {
+    let rewritten = "add(io.open('rows.csv', 'a'))
+        local text, new = io.open 'rows.csv':read '*a', io.open('new', 'w')
+        new:write(text) new:close() os.rename('new', 'rows.csv')";
+    for (steps, engine) in [(absolute, "sim"), (absolute, "run"), (sorted, "run"), (rewritten, "run")] {
         let workspace = interrupted_after(steps, engine, Signal::KILL);
         let (before, run) = (workspace.read("rows.csv"), || experiment(&workspace, &["run", "e.toml"]));
         for _ in 0..2 {
@@ -264,4 +267,37 @@ fn rows_that_the_user_adds_after_a_kill_stay() {
     workspace.write("rows.csv", &table);
     says(&experiment(&workspace, &["run", "e.toml"]).ended(2), "rows.csv may have rows");
     assert_eq!(workspace.read("rows.csv"), table);
+}
+
+#[test]
+fn only_runs_append_to_a_table_with_an_absolute_name() {
+    let workspace = Workspace::new();
+    let table = workspace.path().join("rows.csv");
+    workspace.write(
+        "app.lua",
+        &format!(
+            "require 'splay.base'
+            local p = require('splay.cli').parameters {{ n = 0 }}
+            local file = io.open({table:?}, 'a') file:write(p.n, '\\n') file:close()
+            events.run(function() events.sleep(9) end)"
+        ),
+    );
+    let faults = "faults = ['at 5s crash 1', 'at 6s crash 1', 'at 7s crash 1']";
+    workspace.write("e.toml", &format!("app = 'app.lua'\ninstances = 1\narguments.n = 7\n{faults}"));
+    for _ in 0..2 {
+        experiment(&workspace, &["run", "e.toml"]).ended(0);
+        assert_eq!(workspace.read("rows.csv"), "7\n7\n7\n");
+    }
+}
+
+#[test]
+fn parallel_real_runs_with_shell_commands_share_a_header() {
+    let workspace = sweep_of(&format!("{PROGRAM} os.execute 'sleep 0.05'"), "run", 3);
+    workspace.write("e.toml", &workspace.read("e.toml").replace("[1, 2]", "[1]"));
+    experiment(&workspace, &["run", "e.toml", "--jobs=3"]).ended(0);
+    let first = rows(&workspace);
+    assert_eq!(first.len(), 3);
+    std::fs::remove_file(workspace.path().join("rows.csv")).unwrap();
+    says(&experiment(&workspace, &["run", "e.toml"]).ended(0), "0 of them missing");
+    assert_eq!(rows(&workspace), first);
 }

@@ -199,10 +199,7 @@ fn one_wrong_value_among_many_is_found_before_any_run() {
     let values = Vec::from_iter((1..=300).map(|value| value.to_string())).join(", ");
     let workspace = workspace(&format!("arguments.n = [{values}]"));
     let starts = workspace.path().join("starts");
-    workspace.write(
-        "app.lua",
-        &format!("local file = io.open({starts:?}, 'a') file:write '.' file:close() {PROGRAM}"),
-    );
+    workspace.write("app.lua", &format!("os.execute [[printf . >> {starts:?}]] {PROGRAM}"));
     says(&works(&workspace, "experiment run e.toml --dry-run"), "300 runs are missing");
     assert_eq!(workspace.read("starts").len(), 16);
     workspace.write("e.toml", &workspace.read("e.toml").replace("250", "'many'"));

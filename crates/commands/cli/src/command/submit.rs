@@ -181,7 +181,7 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
         submit: &submit,
         spec: &request.spec,
         scenario: &request.scenario,
-        results: &ResultsArgs { runs, no_progress, is_of_experiment: args.task.is_some(), direct_rows: None },
+        results: &ResultsArgs { runs, no_progress, is_of_experiment: args.task.is_some(), appending: None },
         output: &OutputArgs { quiet, ..OutputArgs::default() },
         interrupt: &Interrupt::listen(|| std::thread::sleep(KILL_TIME))?,
         kill_on_exit,

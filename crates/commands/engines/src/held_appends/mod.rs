@@ -6,8 +6,10 @@
 //!
 //! Nobody can tell which files a shell command will open, so the real file gets the rows on loan before each command, and returns
 //! them at the end. If the program or a command does more with it, such as `os.rename`, the file is *released*: it keeps its rows, and
-//! the open streams go on in it. A file with an absolute name is never held, in a simulation either. In all these cases, a
-//! [note](crate::report::direct_rows) tells the sweep that the table has rows of this run.
+//! the open streams go on in it. The loans of parallel runs would mix, so those only release the files that a command names.
+//!
+//! A file with an absolute name is never held, in a simulation either. Whenever a table gets rows from the run itself, a
+//! [note](crate::report::direct_rows) tells the sweep.
 
 mod table;
 
@@ -24,11 +26,11 @@ use rustix::fs::Access;
 use splay_common::failure::Failure;
 use splay_files::caller::as_host;
 use splay_files::paths::{folder_of, is_of_kernel, is_table, without_parents};
-use splay_files::{Use, snapshot};
+use splay_files::{Use, shell, snapshot};
 use splay_reporters::results::Results;
 use splay_runtime::vm::Ctx;
 
-use crate::input::run_args::ResultsArgs;
+use crate::input::run_args::{Appending, ResultsArgs};
 use crate::report::appended;
 use crate::report::direct_rows::{DirectRows, Note};
 use table::HeldTable;
@@ -45,18 +47,20 @@ thread_local! {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Holding {
-    /// Those with relative names.
+pub(crate) enum Process {
     #[default]
-    Tables,
-    /// A simulated instance has a folder of its own for those.
-    Nothing,
+    RealRun,
+    /// It holds nothing, because each instance has a folder of its own for relative names.
+    Simulation,
+    /// It belongs to no run, so it ends rather than append to a real file. Its runs then start from the beginning.
+    CommonPrefix,
 }
 
 /// Files are listed by their absolute paths.
 #[derive(Default)]
 struct Files {
-    holding: Holding,
+    process: Process,
+    is_alone: bool,
     /// That of the run's results, where the copies go.
     folder: PathBuf,
     copies: usize,
@@ -126,7 +130,7 @@ impl Files {
 
     /// A copy is out of date if a shell command has changed the real file.
     fn release_if_changed(&mut self, key: &Path) {
-        if self.held.get(key).is_some_and(|held| held.is_lent() && held.is_changed()) {
+        if self.held.get(key).is_some_and(HeldTable::is_changed) {
             self.release(key);
         }
     }
@@ -147,6 +151,10 @@ impl Files {
             Ok(file) if !file.is_file() => return,
             file => file.ok().map(|file| file.len()),
         };
+        if self.process == Process::CommonPrefix {
+            // SAFETY: the process ends at once, and nothing waits for its results.
+            unsafe { libc::_exit(0) };
+        }
         let noted = self.note.set(&DirectRows { table: key.into(), offset, row: None, all_rows: None });
         self.unless_failed(key, noted);
     }
@@ -182,11 +190,12 @@ fn key_of(name: &Path) -> Option<PathBuf> {
 }
 
 /// Begins to follow the instances, if the run belongs to an experiment.
-pub(crate) fn start(results: &ResultsArgs, holding: Holding) {
-    let Some(path) = &results.direct_rows else { return };
+pub(crate) fn start(results: &ResultsArgs, process: Process) {
+    let Some(Appending { note, is_alone }) = results.appending.clone() else { return };
     let folder = key_of(&results.runs).unwrap_or_else(|| results.runs.clone());
-    let note = Note::new(path.into());
-    FILES.get_or_init(|| Mutex::new(Files { holding, folder, note, ..Files::default() }));
+    let files = Files { process, is_alone, folder, note: Note::new(note.into()), ..Files::default() };
+    // A forked run takes over from its prefix.
+    *FILES.get_or_init(Mutex::default).lock().unwrap_or_else(PoisonError::into_inner) = files;
 }
 
 /// The copy that an instance should open instead, to append to a file. `also_reads`: as in the mode `a+`.
@@ -197,7 +206,7 @@ pub fn append(name: &Path, also_reads: bool) -> Option<PathBuf> {
         if also_reads {
             files.examined.insert(key.clone());
         }
-        Some(files.holding == Holding::Tables && (!also_reads || is_table(name)))
+        Some(files.process == Process::RealRun && (!also_reads || is_table(name)))
     })?;
     let original = for_instance(|| {
         let original = if may_hold { original_of(name) } else { None };
@@ -224,7 +233,7 @@ pub fn create(name: &Path) -> Option<PathBuf> {
     let key = key_of(name)?;
     let may_hold = with_files(|files| {
         let is_new = !files.released.contains(&key) && !files.held.contains_key(&key);
-        Some(files.holding == Holding::Tables && is_new && files.examined.contains(&key))
+        Some(files.process == Process::RealRun && is_new && files.examined.contains(&key))
     })?;
     if !may_hold {
         return None;
@@ -271,10 +280,10 @@ pub fn redirect(name: &Path, file_use: Use) -> Option<PathBuf> {
         }
         files.release_within(&key);
         files.release(&key);
-        if file_use == Use::Read {
+        if file_use != Use::Write {
             files.examined.insert(key);
-        } else if file_use == Use::Write && (key.exists() || !files.examined.contains(&key)) {
-            // A repetition wouldn't create a file again that the program has first looked for.
+        } else if !files.examined.contains(&key) {
+            // Otherwise the new content may include the old.
             files.note_replaced(&key);
         }
         None
@@ -282,13 +291,17 @@ pub fn redirect(name: &Path, file_use: Use) -> Option<PathBuf> {
 }
 
 /// Lets a shell command see the rows so far.
-pub fn lend_all() {
+pub fn prepare_command(command: &[u8]) {
     with_files(|files| {
-        for key in Vec::from_iter(files.held.keys().cloned()) {
-            let held = files.held.get_mut(&key)?;
-            if held.is_changed() {
+        if !files.is_alone {
+            for key in shell::words_of(command).filter_map(key_of) {
                 files.release(&key);
-            } else {
+            }
+            return None;
+        }
+        for key in Vec::from_iter(files.held.keys().cloned()) {
+            files.release_if_changed(&key);
+            if let Some(held) = files.held.get_mut(&key) {
                 let lent = held.lend(&mut files.note);
                 files.unless_failed(&key, lent);
             }
@@ -305,10 +318,13 @@ pub(crate) fn check() -> Result<(), Failure> {
 /// Puts the rows into the results, once the instances have closed their files.
 pub(crate) fn finish(results: &Results) -> Result<(), Failure> {
     let Some(mut files) = lock() else { return Ok(()) };
+    if files.note.is_settled() {
+        return Ok(());
+    }
     for key in Vec::from_iter(files.held.keys().cloned()) {
         let failed = |source| Failure::Write { path: key.clone(), source };
         let held = &files.held[&key];
-        if held.is_appended && held.take_back().map_err(failed)? {
+        if held.is_appended && !held.is_changed() && held.take_back().map_err(failed)? {
             files.note.remove(&key).map_err(failed)?;
         } else {
             let is_appended = held.is_appended;

@@ -6,11 +6,11 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use sha2::{Digest, Sha256};
 use splay_drivers::disk::Appended;
 use splay_files::Stamp;
 
-use crate::report::direct_rows::{DirectRows, Note, last_row, lock_table};
-use crate::report::loaded_program::sha256;
+use crate::report::direct_rows::{DirectRows, Note, last_row, open_table};
 
 pub(super) struct HeldTable {
     /// As the program wrote it.
@@ -24,13 +24,16 @@ pub(super) struct HeldTable {
     pub is_appended: bool,
     /// Of the real file, as this run has found or left it.
     stamp: Stamp,
+    /// A shell command has run since the copy was made.
+    is_exposed: bool,
     loan: Option<Loan>,
 }
 
 struct Loan {
     /// Like the program's own stream, it follows the file if a command renames that.
     file: File,
-    bytes: usize,
+    bytes: u64,
+    hash: Sha256,
     entry: DirectRows,
 }
 
@@ -40,7 +43,7 @@ impl HeldTable {
         let start =
             if original.exists() { fs::copy(original, &copy)? } else { File::create(&copy).map(|_| 0)? };
         let (name, path) = (name.to_owned(), path.to_owned());
-        Ok(HeldTable { name, path, copy, start, is_appended: false, stamp, loan: None })
+        Ok(HeldTable { name, path, copy, start, is_appended: false, stamp, is_exposed: false, loan: None })
     }
 
     pub fn is_open_as(&self, descriptor: RawFd) -> bool {
@@ -49,56 +52,61 @@ impl HeldTable {
             .is_some_and(|own| Some(own) == identity(&self.copy))
     }
 
-    /// Whether someone else has changed the real file.
+    /// Whether a shell command has changed the real file, which puts the copy out of date.
     pub fn is_changed(&self) -> bool {
-        Stamp::of(&self.path) != self.stamp
+        self.is_exposed && Stamp::of(&self.path) != self.stamp
     }
 
-    pub fn is_lent(&self) -> bool {
-        self.loan.is_some()
-    }
-
-    fn rows(&self) -> io::Result<Vec<u8>> {
+    fn rows_after(&self, bytes: u64) -> io::Result<Vec<u8>> {
         let (mut copy, mut rows) = (File::open(&self.copy)?, Vec::new());
-        copy.seek(SeekFrom::Start(self.start))?;
+        copy.seek(SeekFrom::Start(self.start + bytes))?;
         copy.read_to_end(&mut rows)?;
         Ok(rows)
     }
 
     /// Brings the real file up to date with the copy. `is_final`: the program will write to it by itself from now on.
     fn write_through(&mut self, is_final: bool, note: &mut Note) -> io::Result<&File> {
-        let rows = self.rows()?;
         let mut loan = match self.loan.take() {
-            Some(loan) => {
-                loan.file.lock()?;
-                loan
-            }
+            Some(loan) => loan,
             None => {
-                let existed = self.path.exists();
-                let file = lock_table(&self.path)?;
-                let length = file.metadata()?.len();
-                let offset = (existed || length > 0).then_some(length);
+                let existed = self.path.symlink_metadata().is_ok();
+                let file = open_table(&self.path)?;
+                let offset = if existed { Some(file.metadata()?.len()) } else { None };
                 let entry = DirectRows { table: self.path.clone().into(), offset, row: None, all_rows: None };
-                Loan { file, bytes: 0, entry }
+                Loan { file, bytes: 0, hash: Sha256::new(), entry }
             }
         };
-        // A kill can come before the new rows are written, so the entry keeps a row that is there for sure.
-        loan.entry.row = last_row(&rows[..loan.bytes]).or_else(|| last_row(&rows));
-        loan.entry.all_rows = if is_final { None } else { Some(sha256(&rows)) };
+        let rows = self.rows_after(loan.bytes)?;
+        if !rows.is_empty() && loan.file.metadata()?.nlink() == 0 {
+            // An editor or `sed -i` has put another file in its place.
+            loan.file = open_table(&self.path)?;
+        }
+        // A kill can come before the new rows are written, so the entry keeps an old one. The very first may be a header.
+        let newest = last_row(&rows);
+        if loan.entry.row.is_none() {
+            loan.entry.row.clone_from(&newest);
+        }
+        loan.hash.update(&rows);
+        loan.entry.all_rows = if is_final { None } else { Some(hex::encode(loan.hash.clone().finalize())) };
         note.set(&loan.entry)?;
-        loan.file.write_all(&rows[loan.bytes..])?;
-        loan.bytes = rows.len();
+        loan.file.write_all(&rows)?;
+        loan.bytes += rows.len() as u64;
+        loan.entry.row = newest.or(loan.entry.row);
         self.stamp = Stamp::of(&self.path);
-        loan.file.unlock()?;
         Ok(&self.loan.insert(loan).file)
     }
 
     /// Lets the real file have the rows so far, until [`HeldTable::take_back`].
     pub fn lend(&mut self, note: &mut Note) -> io::Result<()> {
         let bytes = fs::metadata(&self.copy)?.len().saturating_sub(self.start);
-        if self.loan.as_ref().is_none_or(|loan| (loan.bytes as u64) < bytes) {
+        let is_behind = match &self.loan {
+            Some(loan) => loan.bytes < bytes,
+            None => bytes > 0 || self.stamp == Stamp::Missing,
+        };
+        if is_behind {
             self.write_through(false, note)?;
         }
+        self.is_exposed = true;
         Ok(())
     }
 
@@ -122,7 +130,7 @@ impl HeldTable {
 
     /// `is_examined`: the program may have looked whether the table needs a header.
     pub fn take(&self, is_examined: bool) -> io::Result<Appended> {
-        let (rows, mut header) = (self.rows()?, Vec::new());
+        let (rows, mut header) = (self.rows_after(0)?, Vec::new());
         if is_examined {
             BufReader::new(File::open(&self.copy)?).read_until(b'\n', &mut header)?;
         }

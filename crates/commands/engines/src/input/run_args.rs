@@ -22,10 +22,18 @@ pub struct ResultsArgs {
     #[arg(skip)]
     #[serde(default)]
     pub is_of_experiment: bool,
-    /// Where a run of an experiment leaves its [note](crate::report::direct_rows).
     #[arg(skip)]
     #[serde(default)]
-    pub direct_rows: Option<OsString>,
+    pub appending: Option<Appending>,
+}
+
+/// What a sweep tells a run about the user's tables.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Appending {
+    /// The path for its note about rows that it writes directly.
+    pub note: OsString,
+    /// The sweep runs nothing else meanwhile.
+    pub is_alone: bool,
 }
 
 /// Output of a run.

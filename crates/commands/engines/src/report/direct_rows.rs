@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -28,16 +27,8 @@ pub struct DirectRows {
     pub all_rows: Option<String>,
 }
 
-/// Opens a table for appending, and keeps other sweeps and runs from changing it meanwhile.
-pub fn lock_table(path: &Path) -> io::Result<File> {
-    loop {
-        let table = File::options().read(true).append(true).create(true).open(path)?;
-        table.lock()?;
-        // Whoever had the lock may have removed the file.
-        if table.metadata()?.nlink() > 0 {
-            return Ok(table);
-        }
-    }
+pub fn open_table(path: &Path) -> io::Result<File> {
+    File::options().read(true).append(true).create(true).open(path)
 }
 
 /// The hash of the last of some rows. `None`: they don't end with a whole line.
@@ -53,7 +44,7 @@ impl DirectRows {
         if self.all_rows.is_none() || !path.is_file() {
             return Ok(false);
         }
-        let (mut table, mut end) = (lock_table(path)?, Vec::new());
+        let (mut table, mut end) = (open_table(path)?, Vec::new());
         table.seek(SeekFrom::Start(self.offset.unwrap_or(0)))?;
         table.read_to_end(&mut end)?;
         if self.all_rows != Some(sha256(&end)) {
@@ -80,11 +71,17 @@ enum Line {
 pub(crate) struct Note {
     path: PathBuf,
     tables: BTreeSet<OsString>,
+    is_written: bool,
 }
 
 impl Note {
     pub fn new(path: PathBuf) -> Note {
-        Note { path, tables: BTreeSet::new() }
+        Note { path, ..Note::default() }
+    }
+
+    /// Whether a later sweep has dealt with it, because the run has outlived its own.
+    pub fn is_settled(&self) -> bool {
+        self.is_written && !self.path.exists()
     }
 
     pub fn has(&self, table: &Path) -> bool {
@@ -100,7 +97,7 @@ impl Note {
         if self.tables.remove(table.as_os_str()) { self.add(&Line::Remove(table.into())) } else { Ok(()) }
     }
 
-    fn add(&self, line: &Line) -> io::Result<()> {
+    fn add(&mut self, line: &Line) -> io::Result<()> {
         match fs::create_dir(self.path.parent().expect("a note is in a folder")) {
             // This machine doesn't share the experiment's folder, so it doesn't share the user's tables either.
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -109,6 +106,7 @@ impl Note {
         }
         let mut text = serde_json::to_vec(line)?;
         text.push(b'\n');
+        self.is_written = true;
         File::options().append(true).create(true).open(&self.path)?.write_all(&text)
     }
 }

@@ -38,7 +38,7 @@ use splay_runtime::profile::{start_profiler, take_profile};
 use splay_runtime::program::Program;
 use splay_services::etcd::job_store;
 
-use crate::held_appends::{self, Holding};
+use crate::held_appends::{self, Process};
 use crate::input::jit::Jit;
 use crate::input::scenario::Scenario;
 use crate::input::topology::{PlacedTopology, SiteSource, check_generator_units};
@@ -135,7 +135,7 @@ pub fn execute(mut task: RunTask) -> Result<ExitCode, Failure> {
     };
     let configure = configuration(spec.clone(), program, results)?;
     if !spec.common.sandbox {
-        held_appends::start(&task.results, Holding::Tables);
+        held_appends::start(&task.results, Process::RealRun);
     }
     watch_for_stalls()?;
     // If the dispatcher is gone, the process is about to exit.

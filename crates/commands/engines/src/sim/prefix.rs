@@ -30,6 +30,7 @@ use super::options;
 use super::run::{STEPS_PER_CLOCK_READING, run};
 use super::run_reporter::{ReportQueue, RunReporter, append_to};
 use super::task::SimTask;
+use crate::held_appends::{self, Process};
 
 /// A prefix with more lines and samples is not shared: they wait in memory for the forks.
 const MAX_REPORTS: usize = 4_000_000;
@@ -147,6 +148,9 @@ impl Prefix {
         let program = Arc::new(spec.load_program()?);
         let (scenario, network) = (options::scenario(spec)?, options::network(spec)?);
         let files = InstanceFolders::within(&task.results.runs)?;
+        if !spec.common.sandbox {
+            held_appends::start(&task.results, Process::CommonPrefix);
+        }
         let config = options::configuration(spec, &scenario, program, network, &files)?;
         let reports = ReportQueue::default();
         let simulation = Simulation::new(config, Recorder::new(), append_to(&reports))?;

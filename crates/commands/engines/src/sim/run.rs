@@ -30,7 +30,7 @@ use super::saved_failure::SavedFailure;
 use super::spec::{DEFAULT_TIME_LIMIT, SimSpec};
 use super::task::{PageFile, SimTask};
 use super::{options, recording};
-use crate::held_appends::{self, Holding};
+use crate::held_appends::{self, Process};
 use crate::report::appended;
 use crate::report::draw::draw;
 use crate::report::profile;
@@ -93,7 +93,7 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     }
     let results = &folder.results;
     if !spec.common.sandbox {
-        held_appends::start(&task.results, Holding::Nothing);
+        held_appends::start(&task.results, Process::Simulation);
     }
     let mut sink = folder.sink(&task.results, &task.output, spec)?;
     let plan = scenario.plan_or_empty(spec.instances, spec.seed())?;

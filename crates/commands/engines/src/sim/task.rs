@@ -72,7 +72,7 @@ impl SimTask {
                 runs: runs.to_owned(),
                 no_progress: true,
                 is_of_experiment: false,
-                direct_rows: None,
+                appending: None,
             },
             spec,
             output: OutputArgs { quiet: true, ..OutputArgs::default() },

@@ -20,10 +20,11 @@ use serde::{Deserialize, Serialize};
 use splay_common::failure::Failure;
 use splay_common::opened_files::Inputs;
 use splay_engines::report::appended::{self, AppendedRows};
-use splay_engines::report::direct_rows::{DirectRows, last_row, lock_table, read_note};
+use splay_engines::report::direct_rows::{DirectRows, last_row, open_table, read_note};
 use splay_engines::report::loaded_program::sha256;
 use splay_model::quantity::counted;
 use splay_reporters::results::{self, read_if_present};
+use splay_reporters::warnings::warn;
 
 use crate::RunOptions;
 use crate::file::design::Combination;
@@ -119,7 +120,7 @@ impl<'a> Ledger<'a> {
         let rows =
             fs::read(&rows_path).map_err(|source| Failure::Read { path: rows_path.clone(), source })?;
         let path = Path::new(&receipt.table);
-        let mut table = lock_table(path).map_err(failed(path))?;
+        let mut table = open_table(path).map_err(failed(path))?;
         let written = bytes_at(&table, receipt.offset, rows.len()).map_err(failed(path))?;
         if table.metadata().map_err(failed(path))?.len() < receipt.offset || !rows.starts_with(&written) {
             // Somebody else has changed the table meanwhile, so these rows aren't there.
@@ -143,7 +144,7 @@ impl<'a> Ledger<'a> {
             while !self.folder.join(&name).exists() {
                 let rows = fs::read(&rows_path)
                     .map_err(|source| Failure::Read { path: rows_path.clone(), source })?;
-                let table = lock_table(path).map_err(failed(path))?;
+                let table = open_table(path).map_err(failed(path))?;
                 let rows = with_one_header(&table, &appended, rows).map_err(failed(path))?;
                 let receipt = Receipt {
                     name: name.clone(),
@@ -154,7 +155,6 @@ impl<'a> Ledger<'a> {
                     last_row: last_row(&rows),
                     is_direct: false,
                 };
-                drop(table);
                 let text = serde_json::to_vec(&receipt).expect("plain data always has a JSON form");
                 self.store.write(&self.folder.join(PENDING_ROWS), &rows)?;
                 self.store.write(&self.folder.join(PENDING), &text)?;
@@ -209,6 +209,14 @@ impl<'a> Ledger<'a> {
             if count_present(Path::new(&table), &traces_of(&receipts))? > 0 {
                 valid.extend(receipts);
             } else {
+                let direct = receipts.iter().filter(|receipt| receipt.is_direct).count();
+                if (1..receipts.len()).contains(&direct) {
+                    warn(&format!(
+                        "the new {} lacks the rows that {} wrote directly; --refresh repeats all runs",
+                        table.display(),
+                        counted(direct, "run")
+                    ));
+                }
                 receipts.iter().try_for_each(|receipt| self.remove(receipt))?;
             }
         }
@@ -279,11 +287,24 @@ fn remove_note(note: &Path) -> Result<(), Failure> {
 
 /// Removes the rows of a run that won't be stored. If some remain, it fails and keeps the note for the next sweep.
 pub fn undo(note: &Path) -> Result<(), Failure> {
-    let Some(rows) = take_back(note)?.pop() else { return remove_note(note) };
+    let tables = Vec::from_iter(take_back(note)?.into_iter().map(|rows| rows.table));
+    if tables.is_empty() {
+        return remove_note(note);
+    }
     Err(Failure::Usage(format!(
         "{} may have rows of a run that didn't finish, which would appear twice; {ADVICE_IF_DIRECT}",
-        Path::new(&rows.table).display()
+        listed(&tables)
     )))
+}
+
+/// Names the first few files.
+fn listed(tables: &[OsString]) -> String {
+    const MAX_NAMED: usize = 3;
+    let names = Vec::from_iter(tables.iter().take(MAX_NAMED).map(|table| table.to_string_lossy()));
+    match tables.len().saturating_sub(MAX_NAMED) {
+        0 => names.join(", "),
+        others => format!("{} and {}", names.join(", "), counted(others, "other file")),
+    }
 }
 
 /// Leaves receipts for the rows that a run has written by itself, just before it's stored.

@@ -48,6 +48,22 @@ function cli.parameters(defaults, list)
   return parameters(defaults, list)
 end
 
+-- This is no run, so it mustn't change the user's files. Relative names are in a temporary folder.
+local function confined(name)
+  if type(name) ~= "string" or name:sub(1, 1) ~= "/" or name:find "^/dev/" then return name end
+  return (name:gsub("/", "%%"))
+end
+
+local io_open, io_output, os_remove, os_rename = io.open, io.output, os.remove, os.rename
+rawset(io, "open", function(name, mode)
+  local is_own = type(name) == "string" and name:sub(1, #report) == report
+  local writes = type(mode) == "string" and mode:find "[wa+]"
+  return io_open(writes and not is_own and confined(name) or name, mode)
+end)
+rawset(io, "output", function(name) return io_output(confined(name)) end)
+rawset(os, "remove", function(name) return os_remove(confined(name)) end)
+rawset(os, "rename", function(old, new) return os_rename(confined(old), confined(new)) end)
+
 arg = { [0] = program, unpack(arg, 4) }
 for _, place in ipairs { folder .. "/lua_modules/share/lua/5.1", folder } do
   package.path = ("%s/?.lua;%s/?/init.lua;%s"):format(place, place, package.path)

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use splay_common::failure::Failure;
 use splay_common::program_files::read_program;
 use splay_common::shipped;
+use splay_engines::input::run_args::Appending;
 use splay_engines::job::request::collect_options;
 use splay_engines::job::task::JobTask;
 use splay_engines::sim::task::SimTask;
@@ -43,11 +44,10 @@ pub struct Launch {
 }
 
 impl Launch {
-    /// Gives the run the place for its [note](splay_engines::report::direct_rows).
-    pub fn with_note(mut self, note: PathBuf) -> Launch {
+    pub fn with_appending(mut self, appending: Appending) -> Launch {
         match &mut self.task {
-            Task::Sim(task) => task.results.direct_rows = Some(note.into()),
-            Task::Local(task) => task.results.direct_rows = Some(note.into()),
+            Task::Sim(task) => task.results.appending = Some(appending),
+            Task::Local(task) => task.results.appending = Some(appending),
             Task::Job(_) | Task::Invalid(_) => {}
         }
         self

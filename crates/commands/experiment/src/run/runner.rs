@@ -19,6 +19,7 @@ use splay_common::pool::{ChildEvent, Pool, cores};
 use splay_common::shell::shell_line;
 use splay_drivers::system::host;
 use splay_drivers::system::memory::available_memory;
+use splay_engines::input::run_args::Appending;
 use splay_engines::sim::fork::adopt_orphans;
 use splay_engines::sim::prefix::{ForkAnswer, ForkRequest};
 use splay_engines::sim::task::SimTask;
@@ -316,7 +317,7 @@ impl Execution<'_> {
             Action::Fork { family, run, at } => {
                 let folder = self.begin(run)?;
                 let mut task = self.runs[run].simulation(&folder.join(RESULTS))?;
-                task.results.direct_rows = Some(self.note_path(run)?.into());
+                task.results.appending = Some(self.appending(run)?);
                 let [errors, opened_files] = [ERRORS, OPENED_FILES].map(|name| folder.join(name).into());
                 self.pool.send(Process::Parent(family), &ForkRequest { at, task, errors, opened_files });
             }
@@ -376,6 +377,10 @@ impl Execution<'_> {
         appended::note_path(&self.runner.loaded.store, self.runs[run])
     }
 
+    fn appending(&self, run: usize) -> Result<Appending, Failure> {
+        Ok(Appending { note: self.note_path(run)?.into(), is_alone: self.scheduler.jobs() == 1 })
+    }
+
     fn claim(&mut self, run: usize) -> Result<Event, Failure> {
         let store = &self.runner.loaded.store;
         let deaths = match store.session()?.claim(&self.runs[run].key())? {
@@ -426,7 +431,7 @@ impl Execution<'_> {
         let folder = self.begin(run)?;
         let (loaded, planned) = (self.runner.loaded, self.runs[run]);
         let launch = match planned.launch(matches!(self.location, Location::Testbed(_))) {
-            Ok(launch) => launch.with_note(self.note_path(run)?),
+            Ok(launch) => launch.with_appending(self.appending(run)?),
             Err(failure) => {
                 loaded.store.write(&folder.join(ERRORS), format!("splay: {failure}\n").as_bytes())?;
                 let exit = ExitStatus::from_raw(libc::W_EXITCODE(failure.status().into(), 0));
@@ -454,7 +459,9 @@ impl Execution<'_> {
         let (loaded, run) = (self.runner.loaded, self.runs[self.families[family].parent]);
         let folder = loaded.store.aside(&parent_folder(family))?;
         let mut command = self.runner.command(&folder)?;
-        command.args(SimTask { is_prefix: true, ..run.simulation(&folder)? }.arguments());
+        let mut task = SimTask { is_prefix: true, ..run.simulation(&folder)? };
+        task.results.appending = Some(Appending::default());
+        command.args(task.arguments());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         self.pool.start(Process::Parent(family), command)
     }
