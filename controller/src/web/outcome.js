@@ -60,7 +60,8 @@ export function instanceCounts(job) {
   if (hasRun && !hasFailures(job) && job.finished < job.instances) counts.push("none failed");
   // A running instance has only reported its first error.
   const deaths = threadDeaths(job.thread_errors);
-  if (job.thread_errors > 0) counts.push(job.running > 0 ? `at least ${deaths.replace(/^a /, "one ")}` : deaths);
+  if (job.thread_errors > 0)
+    counts.push(job.running > 0 ? `at least ${deaths.replace(/^a /, "one ")}` : deaths);
   return counts.join(", ");
 }
 

@@ -15,8 +15,11 @@ use crate::dissect::payload::whole_payload;
 /// Longer arguments and results are cut: they are data, which no one reads.
 pub(super) const MAX_TEXT_CHARS: usize = 4_000;
 
+/// Of a call that shares its packet, the list of waits has this much.
+pub(super) const MAX_PART_CHARS: usize = 60;
+
 /// The greatest whole number that JavaScript represents exactly.
-const FOREVER: u64 = (1 << 53) - 1;
+pub(super) const FOREVER: u64 = (1 << 53) - 1;
 
 /// See `MessageColumns` in the viewer's `data.js`.
 #[derive(Debug, Default, Serialize)]
@@ -40,7 +43,7 @@ pub struct Columns {
     kinds: Vec<(String, bool, bool)>,
     titles: Vec<String>,
     waits: Vec<Wait>,
-    pub(super) waits_until: Option<u64>,
+    pub(super) lacks_waits: Option<(u64, u64)>,
     partial: Vec<(u32, u32)>,
     pub whole: Option<(u64, u64)>,
     pub(super) is_complete: bool,
@@ -67,14 +70,14 @@ impl Chains {
     fn parts(&self, entry: &Entry) -> Vec<String> {
         let kind = &self.log.kinds[entry.kind as usize];
         if !kind.is_known {
-            return vec![format!("{}({})", kind.name, shortened(whole_payload(&entry.payload), entry))];
+            return vec![format!("{}({})", kind.name, whole_payload(&entry.payload))];
         }
         let mut first = Calls::details_of(&entry.payload, entry.connection);
         let further = std::mem::take(&mut first.further);
         (first.function, first.is_answer) = (kind.name.clone(), kind.is_answer);
         let mut parts = Vec::new();
         for (place, part) in [first].into_iter().chain(further).enumerate() {
-            let text = shortened(part.text, entry);
+            let text = part.text;
             parts.push(match (part.is_answer, place) {
                 (false, _) => format!("{}({text})", part.function),
                 (true, 0) => format!("{} → {text}", part.function),
@@ -85,7 +88,7 @@ impl Chains {
     }
 
     fn title(&self, entry: &Entry) -> String {
-        self.parts(entry).join(" and ")
+        shortened(self.parts(entry).join(" and "), entry)
     }
 
     /// Adds waits to the columns of their messages.
@@ -95,7 +98,11 @@ impl Chains {
             let (packet, place) = period.request.unwrap_or_default();
             let own = self.log.index_of(packet).and_then(|index| {
                 let parts = parts.entry(index).or_insert_with(|| self.parts(&self.log.entries[index]));
-                if parts.len() > 1 { parts.get(place).cloned() } else { None }
+                if parts.len() > 1 {
+                    Some(parts.get(place)?.chars().take(MAX_PART_CHARS).collect())
+                } else {
+                    None
+                }
             });
             columns.waits.push(Wait(period.caller.0, period.to, period.began, period.ended, packet, own));
         }

@@ -10,7 +10,7 @@ use std::collections::BinaryHeap;
 use rustc_hash::FxHashMap;
 use serde::Deserialize;
 
-use super::columns::{Columns, MAX_TEXT_CHARS};
+use super::columns::{Columns, FOREVER, MAX_PART_CHARS, MAX_TEXT_CHARS};
 use super::{Chains, Entry};
 use crate::causes::PacketNumber;
 use crate::entry::hash;
@@ -23,6 +23,9 @@ const RESPONSE_BYTES: usize = 4 * PAGE_BYTES;
 
 /// The size of a message's numbers in JSON.
 const ENTRY_BYTES: usize = 55;
+
+/// The same for a wait that has an entry of its own.
+const WAIT_BYTES: usize = 40;
 
 /// The first or last messages of a run have this much room, so that its diagram has a period without gaps.
 const PERIOD_BYTES: usize = PAGE_BYTES / 16;
@@ -57,7 +60,11 @@ fn size(entry: &Entry) -> usize {
         Some(_) => entry.payload.len().saturating_sub(ENVELOPE_BYTES),
         None => entry.payload.len() * 3 / 2,
     };
-    ENTRY_BYTES + text.min(MAX_TEXT_CHARS)
+    let waits = match entry.waits as usize {
+        0 | 1 if entry.connection.is_none() => 0,
+        count => count * WAIT_BYTES + if count > 1 { text.min(count * MAX_PART_CHARS) } else { 0 },
+    };
+    ENTRY_BYTES + text.min(MAX_TEXT_CHARS) + waits
 }
 
 struct Choice<'a> {
@@ -114,13 +121,23 @@ impl Chains {
             Some(missing) => (*asked.start(), missing.saturating_sub(1)),
         };
         let mut columns = self.columns(&choice.is_chosen, &log.rescued, Some(whole));
-        let mut unsent = self.waits.iter().filter(|wait| {
+        let unsent = Vec::from_iter(self.waits.iter().filter(|wait| {
             wait.request.is_none()
                 && wait.began <= *asked.end()
                 && wait.ended.is_none_or(|ended| ended >= *asked.start())
-        });
-        self.add_waits(&mut columns, &Vec::from_iter(unsent.by_ref().take(MAX_UNSENT_CALLS)));
-        columns.waits_until = unsent.next().map(|wait| wait.began);
+        }));
+        let count = unsent.len().min(MAX_UNSENT_CALLS);
+        let (kept, left_out) = if is_backwards {
+            (&unsent[unsent.len() - count..], &unsent[..unsent.len() - count])
+        } else {
+            unsent.split_at(count)
+        };
+        self.add_waits(&mut columns, kept);
+        let last_end = left_out.iter().map(|wait| wait.ended.unwrap_or(FOREVER)).max();
+        columns.lacks_waits = left_out.first().map(|wait| wait.began).zip(last_end);
+        if let Some(from) = log.waits.lacks_from {
+            columns.lacks_waits = Some((columns.lacks_waits.map_or(from, |(own, _)| own.min(from)), FOREVER));
+        }
         columns
     }
 

@@ -90,6 +90,8 @@ struct Entry {
     /// Of a call: for how long its caller waits; -1: to the end. 0: it is no call.
     pending: i64,
     has_timed_out: bool,
+    /// The number of its calls that threads wait for.
+    waits: u16,
     /// The packet whose receipt ran the code that sent it.
     cause: PacketNumber,
     /// The packet that it follows in its chain.
@@ -222,6 +224,7 @@ impl MessageLog {
             waited: if packet.connection.is_some() && packet.arrives.is_some() { 0 } else { -1 },
             pending: 0,
             has_timed_out: false,
+            waits: 0,
             cause: origin.packet.unwrap_or(0),
             parent: origin.packet.unwrap_or(0),
             link: Link::Receipt,
@@ -251,10 +254,7 @@ impl MessageLog {
             self.store_payload(whole.as_deref().unwrap_or(packet.bytes), &mut entry);
         }
         self.entries.push(entry);
-        if self.entries.len() >= MAX_ENTRIES
-            || self.payload_bytes >= MAX_PAYLOAD_BYTES
-            || self.waits.is_full()
-        {
+        if self.entries.len() >= MAX_ENTRIES || self.payload_bytes >= MAX_PAYLOAD_BYTES {
             self.make_room();
         }
     }
@@ -277,6 +277,7 @@ impl MessageLog {
             let calls = 1 + content.further.len();
             if self.waits.add_request((packet.from, packet.to), entry.packet, entry.sent, calls) {
                 entry.pending = -1;
+                entry.waits = calls.try_into().unwrap_or(u16::MAX);
             }
         }
         entry.call = content.call;
@@ -354,7 +355,7 @@ impl MessageLog {
         let older = &self.entries[..self.entries.len() / 2];
         let from = self.period.as_ref().map_or(u64::MAX, |period| *period.start());
         let count = older.iter().take_while(|entry| entry.sent < from).count();
-        if count <= older.len() / 4 {
+        if count < older.len() / 4 {
             self.is_full = true;
             return;
         }

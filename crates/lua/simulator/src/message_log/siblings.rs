@@ -7,14 +7,14 @@
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
-use super::values::common_fields;
+use super::values::{Contents, contents_of};
 use super::{Entry, MessageLog};
 
 /// The fields of a step's further values aren't compared.
 const MAX_COMPARED: usize = 256;
 
-/// By node and step: a message for each value, if there are several. Never iterated.
-pub(super) struct Siblings(FxHashMap<(u32, u32), SmallVec<u32, 1>>);
+/// By node and step: a message for each value, if there are several.
+pub(super) struct Siblings(FxHashMap<(u32, u32), Vec<(usize, Contents)>>);
 
 pub(super) enum Owner {
     /// The step has at most one value.
@@ -32,7 +32,7 @@ impl Siblings {
         let is_valueless =
             |(entry, value): (&Entry, &Option<u64>)| value.is_none() && may_announce(log, entry);
         if !log.entries.iter().zip(values).any(is_valueless) {
-            return Siblings(steps);
+            return Siblings(FxHashMap::default());
         }
         let mut last = None;
         for (index, (entry, value)) in (0..).zip(log.entries.iter().zip(values)) {
@@ -45,7 +45,10 @@ impl Siblings {
             }
         }
         steps.retain(|_, known| known.len() > 1);
-        Siblings(steps)
+        let read = |index: u32| (index as usize, contents_of(log, &log.entries[index as usize]));
+        Siblings(
+            steps.into_iter().map(|(step, known)| (step, known.into_iter().map(read).collect())).collect(),
+        )
     }
 
     /// Whose a message without a value is.
@@ -55,10 +58,11 @@ impl Siblings {
             return Owner::Step;
         }
         let (mut owner, mut most) = (Owner::Nobody, 0);
-        for &sibling in siblings {
-            let common = common_fields(log, entry, &log.entries[sibling as usize]);
+        let own = contents_of(log, entry);
+        for (sibling, contents) in siblings {
+            let common = own.iter().filter(|field| contents.contains(field)).count();
             if common > most {
-                (owner, most) = (Owner::Value(sibling as usize), common);
+                (owner, most) = (Owner::Value(*sibling), common);
             } else if common == most {
                 owner = Owner::Nobody;
             }

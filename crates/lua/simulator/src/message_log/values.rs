@@ -179,10 +179,11 @@ impl Evidence {
     }
 }
 
-/// The number of a message's fields whose contents another message has too, in any place.
-pub(super) fn common_fields(log: &MessageLog, one: &Entry, other: &Entry) -> usize {
-    let [own, others] = [one, other].map(|entry| fields(entry, log.kinds[entry.kind as usize].is_known));
-    own.iter().filter(|(_, contents)| others.iter().any(|(_, other)| other == contents)).count()
+/// The hashes of a message's fields, without their places.
+pub(super) type Contents = SmallVec<u64, 4>;
+
+pub(super) fn contents_of(log: &MessageLog, entry: &Entry) -> Contents {
+    fields(entry, log.kinds[entry.kind as usize].is_known).iter().map(|(_, contents)| *contents).collect()
 }
 
 fn combine(seed: u64, hash: u64) -> u64 {

@@ -22,6 +22,8 @@ type Caller = (u32, u64);
 
 struct Wait {
     period: Period,
+    /// It waits for its turn.
+    is_queued: bool,
     /// Its request tells all about it.
     is_plain: bool,
     /// What the code that made the call follows from.
@@ -54,6 +56,8 @@ pub(super) struct Waits {
     unsent: FxHashMap<(u32, u32), SmallVec<u64, 2>>,
     /// The waits that have ended, except the plain ones.
     ended: Vec<Period>,
+    /// From this time on, there was no room for some of them.
+    pub lacks_from: Option<u64>,
     timers: FxHashMap<Cause, (PacketNumber, Link)>,
     older_timers: FxHashMap<Cause, (PacketNumber, Link)>,
 }
@@ -69,14 +73,17 @@ impl Waits {
     ) -> Option<End> {
         match event {
             CallEvent::Queues(address) | CallEvent::Begins(address) => {
-                // The call may have had its turn to wait for. After a crash, the node's new threads have the numbers of the old ones.
-                self.remove(caller, now);
                 let to = position(address.to_canonical());
+                let queued = self.open.get(&caller).filter(|wait| wait.is_queued && wait.period.to == to);
+                let began = queued.map_or(now, |wait| wait.period.began);
+                // After a crash, the node's new threads have the numbers of the old ones. A queued call goes on without an end.
+                self.remove(caller, began);
                 let before =
                     received.map(|packet| (packet, Link::Receipt)).or_else(|| self.continued_by(step));
-                let period = Period { began: now, caller, to, ended: None, request: None };
-                self.open.insert(caller, Wait { period, is_plain: false, before });
-                if matches!(event, CallEvent::Begins(_)) {
+                let period = Period { began, caller, to, ended: None, request: None };
+                let is_queued = matches!(event, CallEvent::Queues(_));
+                self.open.insert(caller, Wait { period, is_queued, is_plain: false, before });
+                if !is_queued {
                     self.unsent.entry((caller.0, to)).or_default().push(caller.1);
                 }
                 None
@@ -116,11 +123,6 @@ impl Waits {
         self.timers.get(&step).or_else(|| self.older_timers.get(&step)).copied()
     }
 
-    /// Whether the ended waits take as much room as they may.
-    pub fn is_full(&self) -> bool {
-        self.ended.len() >= MAX_ENTRIES
-    }
-
     /// Forgets the waits that have ended before a time.
     pub fn drop_before(&mut self, time: u64) {
         self.ended.retain(|period| period.ended.is_none_or(|ended| ended >= time));
@@ -145,8 +147,12 @@ impl Waits {
 
     fn remove(&mut self, caller: Caller, now: u64) -> Option<Wait> {
         let wait = self.open.remove(&caller)?;
-        if !wait.is_plain && wait.period.began < now && !self.is_full() {
-            self.ended.push(Period { ended: Some(now), ..wait.period });
+        if !wait.is_plain && wait.period.began < now {
+            if self.ended.len() < MAX_ENTRIES {
+                self.ended.push(Period { ended: Some(now), ..wait.period });
+            } else {
+                self.lacks_from = Some(wait.period.began.min(self.lacks_from.unwrap_or(u64::MAX)));
+            }
         }
         let ends = (caller.0, wait.period.to);
         if wait.period.request.is_none()

@@ -40,7 +40,7 @@
 
 /**
  * A call that doesn't leave at once in a packet of its own: caller, callee, start, end, packet, and its title if it shares that
- * packet. The packet is 0 while the call waits for its turn, or if it never gets a connection.
+ * packet. The packet is 0 if the call never gets its turn, or a connection.
  * @typedef {[number, number, number, number | null, number, string | null]} Wait
  */
 
@@ -65,7 +65,7 @@
  * @property {[string, boolean, boolean][]} kinds Function or kind, whether it is an answer, and whether nodes pass on its value.
  * @property {string[]} titles Kinds with their arguments or results.
  * @property {Wait[]} waits They take the place of `pending` for their packets.
- * @property {number | null} waitsUntil From here on, calls that are in no message may be missing.
+ * @property {[number, number] | null} lacksWaits In this period, some of them may be missing.
  * @property {[number, number][]} partial The chains of which some messages are missing here, each with its full size.
  * @property {[number, number] | null} whole A period of which no message is missing.
  * @property {boolean} isComplete A server's response has all messages that were asked for.

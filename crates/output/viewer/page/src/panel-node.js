@@ -156,10 +156,10 @@ function waitingList(app, run, number, sent) {
     const select = () => (message ? app.select({ run, message }) : app.select({ run, node: to }));
     return row([began, `${number} → ${to}`, title ?? "a call", remark], select);
   };
-  const { waitsUntil } = run.data.messages;
-  const lack = "From here on, this page lacks calls that were never sent. Choose a period with --from and --to.";
+  const [from, to] = run.data.messages.lacksWaits ?? [Infinity, Infinity];
+  const lack = "This page lacks some calls that weren't sent at this time. Choose it with --from and --to.";
   return [
-    waitsUntil !== null && time >= waitsUntil && html("p", { class: "omissions" }, lack),
+    from <= time && time < to && html("p", { class: "omissions" }, lack),
     pagedList(app, "Waiting for", waiting, render),
   ];
 }

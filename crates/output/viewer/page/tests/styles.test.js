@@ -56,7 +56,7 @@ function appWith(kinds, gaps) {
       took: each(10),
       from: each(1),
       to: each(2),
-      text: each(0),
+      title: each(0),
       call: each(-1),
       cause: each(0),
       packet: each(1),
@@ -68,7 +68,8 @@ function appWith(kinds, gaps) {
     },
     kind: gaps.map((_, index) => index % kinds.length),
     kinds: kinds.map((kind) => [kind, false]),
-    texts: [""],
+    titles: [""],
+    waits: [],
     partial: [],
     whole: null,
   };
