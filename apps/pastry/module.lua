@@ -13,6 +13,11 @@ local FUNCTIONS = {
   scribe = { "children", "create", "group", "join", "leave", "multicast", "parent" },
 }
 
+-- A large simulation loads modules much faster as long as an instance doesn't touch `_G`.
+local function set_global(name, value)
+  if name == "pastry" then pastry = value else scribe = value end
+end
+
 -- The first layer calls the upcalls that a program sets in the module.
 local function add_upcalls(M)
   local new, defaults = M.new, {}
@@ -70,11 +75,11 @@ return function(name, M)
 
   local new = M.new
   function M.new(settings)
-    if settings.plain then _G[name] = nil end -- the layer's functions take that name
+    if settings.plain then set_global(name, nil) end -- the layer's functions take that name
     return new(settings)
   end
 
-  _G[name] = _G[name] or M
+  set_global(name, (name == "pastry" and pastry or name == "scribe" and scribe) or M)
   for _, key in ipairs(FUNCTIONS[name]) do M[key] = function(...) return node()[key](...) end end
   if name == "pastry" then add_upcalls(M) end
   return setmetatable(M, {
