@@ -159,7 +159,7 @@ fn a_real_run_that_does_more_than_append_gets_the_real_file() {
         ("assert(io.open 'log':read '*a' == 'old\\na\\n')", "log", "old\na\nb\n"),
         ("assert(io.popen 'cat log':read '*a' == 'old\\na\\n')", "log", "old\na\nb\n"),
         ("assert(io.popen 'cat l$(echo og)':read '*a' == 'old\\na\\n')", "log", "old\na\nb\n"),
-        ("os.execute 'echo x >> l*g'", "log", "old\na\nx\nb\n"),
+        ("os.execute 'echo x >> l$(echo og)'", "log", "old\na\nx\nb\n"),
         ("os.execute 'mv log moved'", "moved", "old\na\nb\n"),
         ("assert(os.rename('log', 'moved'))", "moved", "old\na\nb\n"),
         ("io.open('log', 'w'):close()", "log", "b\n"),

@@ -219,7 +219,7 @@ fn a_hung_request_counts_for_its_operation_too() {
 #[test]
 fn a_measure_whose_name_resembles_a_workloads_is_shown() {
     let study = Study::run("measure('upload_pending', 7)", "instances = 1", &[]).ended(0);
-    assert_eq!(cells(&study, ["upload_pending.mean"]), ["7"]);
+    assert_eq!(cells(&study, ["upload_pending"]), ["7"]);
     says(&Outcome::of(study.workspace.splay(&["sim", "app.lua", "-n=1"])).ended(0), "upload_pending");
 }
 
