@@ -406,6 +406,8 @@ def follow_layers(page: Page, dice: random.Random) -> None:
         find(page, key[1])
         shown = [row for row in rows_of(page, "All messages") if "step(" in row.text]
         assert [row.receiver for row in shown] == [one.receiver for one in own if key[1] in one.text], (shown, own)
+        hops = sorted({int(re.findall(r"hop (\d+)", row.remark)[0]) for row in rows_of(page, "First arrivals")})
+        assert hops == list(range(1, len(hops) + 1)), (key[1], hops)
         checked += 1
     assert checked >= 4, checked
     # A node is found by its identifier, and a link leads to each node that it names.

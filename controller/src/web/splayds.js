@@ -14,7 +14,7 @@ const TITLES = [
   "Seats",
   ">Load",
   ">Free memory",
-  ">Up for",
+  ">Machine up for",
   "Confinement",
   "Version",
 ];

@@ -83,7 +83,9 @@ export class StatusChart extends Chart {
    * @param {Run} run
    */
   constructor(app, run) {
-    super(app, run, `Nodes by ${run.census.field}`, run.size);
+    const { field, exactUntil } = run.census;
+    const between = exactUntil < run.end ? `; after ${seconds(exactUntil, 1)}, lines join snapshots` : "";
+    super(app, run, `Nodes by ${field}${between}`, run.size);
     this.canvas.onHover(([x]) => {
       const { at, counts } = run.census.at(this.timeAt(x));
       return [
@@ -134,6 +136,8 @@ export class TrafficChart extends Chart {
     super(app, run, `Messages sent in each ${duration(interval)}`, Math.max(0, ...totals));
     this.totals = totals;
     this.element.classList.add("traffic-chart");
+    // It grows when the diagram below it goes.
+    new ResizeObserver(() => this.draw()).observe(this.element);
     this.canvas.onHover(([x]) => {
       const index = Math.floor(this.timeAt(x) / interval);
       const period = `from ${seconds(index * interval)} to ${seconds((index + 1) * interval)}`;

@@ -259,9 +259,9 @@ export class NodeMap {
       const style = node ? run.styleOf(node, app.time) : "away";
       const isPale = !isStrong(style) && style !== DOWN && style !== OFFLINE;
       let opacity = isPale || node?.finishedAt(app.time) !== undefined ? OPACITY.rest : 1;
+      const isMissedAsDown = tree?.missed.has(number) && (style === DOWN || style === OFFLINE);
       if (tree)
-        opacity =
-          tree.reaches(number) || tree.missed.has(number) || (this.showsTree && !isPale) ? 1 : OPACITY.dimmed;
+        opacity = tree.reaches(number) || isMissedAsDown || (this.showsTree && !isPale) ? 1 : OPACITY.dimmed;
       addTo(batches, `${style} ${opacity} ${run.groups.indexOf(node?.group ?? null)}`, [number, place]);
     }
     for (const [key, nodes] of batches) {

@@ -1,7 +1,7 @@
 // The panel of the selected node: its present state, its messages, its lines and its connections.
 
 /** @import { App } from "#app" */
-/** @import { Wait } from "#data" */
+/** @import { Connection, Note, Wait } from "#data" */
 /** @import { Message } from "#messages" */
 /** @import { Node, Run } from "#run" */
 import { html } from "#dom";
@@ -9,7 +9,7 @@ import { count, duration, seconds } from "#format";
 import { lackNote, messageRow, nodeLink, pagedList, row, timeLink, withLinks } from "#lists";
 import { countUntil } from "#sorted";
 
-/** The last lines and connections, and the messages around the present time, up to this number. */
+/** The last lines and connections, and the messages around the present time, that a list shows at first. */
 const MAX_LISTED = 8;
 
 /** A value stands out for this number of typical messages after its change. */
@@ -38,23 +38,17 @@ export function nodePanel(app, run, number) {
 
   const lines = [...run.data.lines, ...run.data.errors]
     .filter((line) => line.node === number && line.at <= time)
-    .sort((a, b) => a.at - b.at)
-    .slice(-MAX_LISTED)
-    .map((line) =>
-      html("li", {}, timeLink(app, line.at), " ", html("code", {}, withLinks(app, run, line.text))),
-    );
-  const connections = run
-    .connections(time)
-    .filter(({ from, to }) => from === number || to === number)
-    .slice(-MAX_LISTED)
-    .map(({ from, to, opened, bytes }) =>
-      row([opened, `${from} → ${to}`, `in all ${bytes[0]} bytes there, ${bytes[1]} back`], () =>
-        app.seek(opened),
-      ),
+    .sort((a, b) => a.at - b.at);
+  /** @param {Note} line */
+  const lineRow = (line) =>
+    html("li", {}, timeLink(app, line.at), " ", html("code", {}, withLinks(app, run, line.text)));
+  const connections = run.connections(time).filter(({ from, to }) => from === number || to === number);
+  /** @param {Connection} connection */
+  const connectionRow = ({ from, to, opened, bytes }) =>
+    row([opened, `${from} → ${to}`, `in all ${bytes[0]} bytes there, ${bytes[1]} back`], () =>
+      app.seek(opened),
     );
 
-  /** @type {(title: string, items: unknown[], list: HTMLElement) => HTMLElement[]} */
-  const section = (title, items, list) => (items.length > 0 ? [html("h3", {}, title), list] : []);
   return [
     html("h2", {}, `Node ${number} at ${seconds(time)}`, chip),
     node.id !== null && html("p", { class: "dim" }, `Its identifier is ${node.id}.`),
@@ -74,8 +68,15 @@ export function nodePanel(app, run, number) {
       node.snapshots.length > 0 &&
       html("p", { class: "dim" }, "This state is from a snapshot, and may have changed since."),
     ...messageLists(app, run, number),
-    ...section("Output", lines, html("ul", { class: "rows output" }, lines)),
-    ...section("Connections", connections, html("ul", { class: "rows" }, connections)),
+    pagedList(app, "Output", lines, lineRow, {
+      rows: MAX_LISTED,
+      around: lines.length,
+      className: "rows output",
+    }),
+    pagedList(app, "Connections", connections, connectionRow, {
+      rows: MAX_LISTED,
+      around: connections.length,
+    }),
   ];
 }
 

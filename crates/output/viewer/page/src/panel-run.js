@@ -128,13 +128,13 @@ function trafficTable(run, hasBranch) {
   const header = html(
     "tr",
     {},
-    ["kind", "sent", "lost"].map((text) => html("td", { class: "dim" }, text)),
+    ["kind", "sent", "dropped"].map((text) => html("td", { class: "dim" }, text)),
   );
   const which = hasBranch ? (run.data.title ? ": the new run" : ": as it was") : "";
   const title = html("h3", {}, `All messages, including replies${which}`);
   const table = html("table", { class: "traffic" }, html("thead", {}, header), html("tbody", {}, rows));
   const notes = [
-    "“Lost” counts the messages that the network lost, but not those that reached a stopped node.",
+    "“Dropped” counts the messages that the network lost, but not those that reached a stopped node.",
     run.data.traffic.kinds.some(({ name }) => name === "free") &&
       " “free” is how splay.urpc acknowledges a reply.",
   ];

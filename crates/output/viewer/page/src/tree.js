@@ -135,7 +135,8 @@ export class Tree {
   }
 
   /**
-   * Counts from 1. A retry, or the call after a timeout, is another attempt at the same hop.
+   * Counts from 1. A retry, or the call after a timeout, is another attempt at the same hop. A lookup that turns back to an
+   * earlier node goes on from that node's hop.
    * @param {Message} message
    */
   hopOf(message) {
@@ -145,7 +146,11 @@ export class Tree {
     let hop = (step && this.hops.get(step)) ?? 0;
     for (const next of path.reverse()) {
       const isAttempt = next.link === "retry" || next.link === "timeout";
-      if (this.carries(next) && (hop === 0 || !isAttempt)) hop += 1;
+      const first = this.firsts[next.to];
+      const turnsBack =
+        !this.isOfValue && first && first.packet < next.packet && handledAt(first) <= next.sent;
+      if (turnsBack && this.carries(next)) hop = this.hopOf(first);
+      else if (this.carries(next) && (hop === 0 || !isAttempt)) hop += 1;
       this.hops.set(next, hop);
     }
     return hop;
