@@ -125,6 +125,14 @@ fn ticks_differ_and_keep_apart() {
 }
 
 #[test]
+fn the_steps_of_a_count_have_whole_ticks() {
+    let mut chart = chart(vec![measured("", &[(1.0, 100.0), (2.0, 900.0)])]);
+    chart.style = Style::Steps;
+    let texts = Vec::from_iter(chart.draw().texts.into_iter().map(|text| text.text));
+    assert!(texts.contains(&"2".to_owned()) && !texts.iter().any(|text| text.starts_with("1.")), "{texts:?}");
+}
+
+#[test]
 fn names_stay_text() {
     let mut chart = Chart { title: "a <b> & \"c\"".into(), ..named(&["=2+2", "id\u{1}\u{1b}"]) };
     chart.panels[0].lines[0].name = "@one".into();

@@ -6,7 +6,7 @@ use crate::frame::Frame;
 use crate::number::tick_labels;
 use crate::picture::{Anchor, LINE_SPACING, Picture, TextStyle};
 use crate::text::one_line;
-use crate::{Chart, Source};
+use crate::{Chart, Source, Style};
 
 /// Font size of the labels of both axes, in pixels.
 pub const TICK_SIZE: f64 = 12.0;
@@ -51,7 +51,16 @@ impl Ticks {
         levels.sort_by(f64::total_cmp);
         levels.dedup();
         let levels = (2..=MOST_MEASURED_TICKS).contains(&levels.len()).then_some(levels);
-        let round = (2..=((width / TICK_DISTANCE) as usize).max(2)).rev().map(|most| scale.ticks(most));
+        // Nothing lies between the steps of a count.
+        let is_count = chart.style == Style::Steps
+            && chart.lines().flat_map(|line| &line.points).all(|point| point.x.fract() == 0.0);
+        let round = (2..=((width / TICK_DISTANCE) as usize).max(2)).rev().map(|most| {
+            let mut ticks = scale.ticks(most);
+            if is_count && ticks.iter().any(|tick| tick.fract() == 0.0) {
+                ticks.retain(|tick| tick.fract() == 0.0);
+            }
+            ticks
+        });
         let fits = |values: &Vec<f64>| {
             let labels = tick_labels(values, chart.x.unit);
             let edge = |at: usize, side: f64| {
