@@ -130,6 +130,15 @@ fn jitter_is_not_taken_for_loss() {
     }
 }
 
+/// The first flights have several spurious losses in a row.
+#[test]
+#[ignore = "full tier: slow"]
+fn jitter_above_the_latency_does_not_end_slow_start() {
+    let network = "--latency=0.66ms --bandwidth=6Gbps --jitter=2.8ms";
+    let ratio = compare(&format!("sim app.lua -n100 --for=1m {network} -- bytes=9e5"), 50, 1..2);
+    assert!((0.5..2.0).contains(&ratio), "{ratio}");
+}
+
 /// In these runs, two repairs are lost while nothing else is in flight. Losing the next repair too would cost a timeout.
 #[test]
 #[ignore = "full tier: slow"]

@@ -26,6 +26,7 @@ pub(super) struct Round {
     began: Nanos,
     /// Arrival of the last acknowledgement of the train with which the round began.
     train_end: Nanos,
+    is_train_broken: bool,
     least_sample: Nanos,
     samples: u32,
 }
@@ -34,8 +35,14 @@ impl Round {
     /// Begins the next round if `acknowledged` ends this one. `next` is the first offset that was not sent.
     pub(super) fn follow(&mut self, now: Nanos, acknowledged: u64, next: u64) {
         if acknowledged > self.end {
-            *self = Round { end: next, began: now, train_end: now, least_sample: Nanos::MAX, samples: 0 };
+            *self =
+                Round { end: next, began: now, train_end: now, least_sample: Nanos::MAX, ..Round::default() };
         }
+    }
+
+    /// Lets only a growing delay end slow start in this round.
+    pub(super) fn break_train(&mut self) {
+        self.is_train_broken = true;
     }
 
     /// Takes the latest sample. Returns whether a window of this many segments fills the path.
@@ -52,6 +59,6 @@ impl Round {
         let train_fills_path = 2 * (self.train_end - self.began) > round_trip.least + TRAIN_ALLOWANCE;
         let queue_delay = (round_trip.least / 8).clamp(QUEUE_DELAY.0, QUEUE_DELAY.1);
         let has_queue = self.samples > MIN_SAMPLES && self.least_sample > round_trip.least + queue_delay;
-        train_fills_path || has_queue
+        (train_fills_path && !self.is_train_broken) || has_queue
     }
 }

@@ -26,6 +26,9 @@ const PERSISTENT_CONGESTION: Nanos = 3;
 /// The number of recent losses that can still turn out to be spurious.
 const REMEMBERED_LOSSES: usize = 64;
 
+/// Under heavy jitter, the next reduction can come before the proof that the last one was needless.
+const REMEMBERED_REDUCTIONS: usize = 4;
+
 /// The user's name for what a packet carries. Its repair has the same one.
 type Content = (u64, u32);
 
@@ -36,9 +39,10 @@ struct Loss {
     detected_at: Nanos,
 }
 
-/// What it takes to undo the latest reduction, if all of its losses prove spurious (RFC 9438, 4.9).
+/// What it takes to undo a reduction, if all of its losses prove spurious (RFC 9438, 4.9).
 #[derive(Debug)]
 struct Undo {
+    began: Nanos,
     congestion: Cubic,
     losses: u32,
 }
@@ -65,7 +69,8 @@ pub struct Window {
     /// How much longer than usual the slowest packet took that a later one had overtaken.
     reordering: Nanos,
     recent_losses: VecDeque<Loss>,
-    undo: Option<Box<Undo>>,
+    /// The latest one is last.
+    undos: Vec<Undo>,
     /// When a round trip was last measured.
     heard_at: Nanos,
 }
@@ -125,6 +130,10 @@ impl Window {
         if self.congestion.is_in_slow_start() {
             // Times serve as offsets: a round ends with the first packet that has left since it began.
             self.round.follow(now, sent_at + 1, now);
+            if self.reordering > 0 {
+                // Jitter spreads the receipts out, which looks like a train from a full path.
+                self.round.break_train();
+            }
             if self.round.is_path_full(now, round_trip, self.congestion.window()) {
                 self.congestion.end_slow_start();
             }
@@ -144,7 +153,7 @@ impl Window {
         }
         self.recent_losses.push_back(Loss { content, sent_at, detected_at: now });
         if sent_at < self.recovery_began {
-            if let Some(undo) = &mut self.undo {
+            if let Some(undo) = self.undos.last_mut() {
                 undo.losses += 1;
             }
             return;
@@ -155,7 +164,10 @@ impl Window {
             self.recovery_credit = Some(SEGMENT_BYTES);
             self.least_in_recovery = if distance > 3 { 2 * SEGMENT_BYTES } else { 0 };
             self.reordering -= self.reordering / 8;
-            self.undo = Some(Box::new(Undo { congestion: self.congestion.clone(), losses: 1 }));
+            if self.undos.len() == REMEMBERED_REDUCTIONS {
+                self.undos.remove(0);
+            }
+            self.undos.push(Undo { began: now, congestion: self.congestion.clone(), losses: 1 });
             self.congestion.lower_threshold();
             self.congestion.set_window(self.congestion.threshold());
         }
@@ -170,15 +182,15 @@ impl Window {
         let is_of_repair = (round_trip.least..=self.loss_delay()).contains(&(now - loss.detected_at));
         let delay = if is_of_repair { loss.detected_at } else { now } - loss.sent_at;
         self.reordering = self.reordering.max(delay.saturating_sub(round_trip.smoothed));
-        if loss.sent_at < self.recovery_began
-            && loss.detected_at >= self.recovery_began
-            && let Some(undo) = &mut self.undo
+        if let Some(undo) = self.undos.iter_mut().rfind(|undo| undo.began <= loss.detected_at)
+            && loss.sent_at < undo.began
         {
-            undo.losses -= 1;
+            undo.losses = undo.losses.saturating_sub(1);
         }
-        if let Some(undo) = self.undo.take_if(|undo| undo.losses == 0) {
+        while let Some(undo) = self.undos.pop_if(|undo| undo.losses == 0) {
             self.congestion = undo.congestion;
-            (self.recovery_began, self.recovery_credit) = (0, None);
+            self.recovery_began = self.undos.last().map_or(0, |earlier| earlier.began);
+            self.recovery_credit = None;
         }
     }
 
@@ -190,7 +202,8 @@ impl Window {
             self.congestion.lower_threshold();
             self.congestion.restart();
             self.congestion.set_window(2);
-            (self.recovery_began, self.recovery_credit, self.undo) = (now, None, None);
+            (self.recovery_began, self.recovery_credit) = (now, None);
+            self.undos.clear();
         }
     }
 
@@ -238,6 +251,20 @@ mod tests {
         }
         assert_eq!(windows, [7, 7, 7, 10]);
         assert!(window.loss_delay() > SECOND);
+    }
+
+    #[test]
+    fn two_reductions_are_undone_in_whichever_order_their_proofs_come() {
+        for (proofs, expected) in [([1, 2], [4, 10]), ([2, 1], [7, 10])] {
+            let mut window = measured();
+            window.on_lost(2 * SECOND, (7, 1), SECOND, PART_BYTES, 5);
+            window.on_lost(3 * SECOND, (7, 2), 2 * SECOND, PART_BYTES, 5);
+            let windows = proofs.map(|part| {
+                window.on_spurious_loss(4 * SECOND, (7, part));
+                window.congestion.window()
+            });
+            assert_eq!(windows, expected);
+        }
     }
 
     #[test]
