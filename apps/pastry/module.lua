@@ -14,6 +14,7 @@ local FUNCTIONS = {
 }
 
 -- A large simulation loads modules much faster as long as an instance doesn't touch `_G`.
+pastry, scribe = pastry, scribe
 local function set_global(name, value)
   if name == "pastry" then pastry = value else scribe = value end
 end
