@@ -199,6 +199,16 @@ fn a_sweep_does_not_add_to_the_rows_of_another_release() {
 
 /// Runs a sweep of two seeds, and stops it with a signal while the second run waits after `steps`.
 fn interrupted_after(steps: &str, engine: &str, signal: Signal) -> Workspace {
+    interrupted_while(steps, engine, signal, |_| ())
+}
+
+/// The same, with an action just before the signal.
+fn interrupted_while(
+    steps: &str,
+    engine: &str,
+    signal: Signal,
+    action: impl FnOnce(&Workspace),
+) -> Workspace {
     let workspace = Workspace::with(&format!(
         "local function add(file) file:write(math.random(1e9), '\\n') file:close() end
         {steps}
@@ -213,6 +223,7 @@ fn interrupted_after(steps: &str, engine: &str, signal: Signal) -> Workspace {
         std::thread::sleep(Duration::from_millis(10));
     }
     assert!(waiting.exists(), "{steps}");
+    action(&workspace);
     sweep.signal(signal);
     std::thread::sleep(Duration::from_millis(200));
     std::fs::rename(&waiting, workspace.path().join("over")).unwrap();
@@ -246,7 +257,16 @@ fn a_sweep_stops_before_it_repeats_rows_that_it_cannot_take_back() {
     let rewritten = "add(io.open('rows.csv', 'a'))
         local text, new = io.open 'rows.csv':read '*a', io.open('new', 'w')
         new:write(text) new:close() os.rename('new', 'rows.csv')";
-    for (steps, engine) in [(absolute, "sim"), (absolute, "run"), (sorted, "run"), (rewritten, "run")] {
+    let echoed = "os.execute(('echo %d >> rows.csv'):format(math.random(1e9)))";
+    let cases = [
+        (absolute, "sim"),
+        (absolute, "run"),
+        (sorted, "run"),
+        (rewritten, "run"),
+        (echoed, "sim"),
+        (echoed, "run"),
+    ];
+    for (steps, engine) in cases {
         let workspace = interrupted_after(steps, engine, Signal::KILL);
         let (before, run) = (workspace.read("rows.csv"), || experiment(&workspace, &["run", "e.toml"]));
         for _ in 0..2 {
@@ -261,10 +281,12 @@ fn a_sweep_stops_before_it_repeats_rows_that_it_cannot_take_back() {
 }
 
 #[test]
-fn rows_that_the_user_adds_after_a_kill_stay() {
-    let workspace = interrupted_after("add(io.open('rows.csv', 'a'))", "run", Signal::KILL);
-    let table = workspace.read("rows.csv") + "mine\n";
-    workspace.write("rows.csv", &table);
+fn rows_that_the_user_adds_behind_an_unfinished_runs_stay() {
+    let mut table = String::new();
+    let workspace = interrupted_while("add(io.open('rows.csv', 'a'))", "run", Signal::KILL, |workspace| {
+        table = workspace.read("rows.csv") + "mine\n";
+        workspace.write("rows.csv", &table);
+    });
     says(&experiment(&workspace, &["run", "e.toml"]).ended(2), "rows.csv may have rows");
     assert_eq!(workspace.read("rows.csv"), table);
 }

@@ -290,9 +290,21 @@ pub fn redirect(name: &Path, file_use: Use) -> Option<PathBuf> {
     })
 }
 
-/// Lets a shell command see the rows so far.
+/// The files that follow `>>` in a shell command.
+fn appended_by(command: &[u8]) -> impl Iterator<Item = &Path> {
+    shell::words_of(command).filter(move |word| {
+        let before = &command[..word.as_os_str().as_bytes().as_ptr().addr() - command.as_ptr().addr()];
+        let unquoted = before.strip_suffix(b"'").or(before.strip_suffix(b"\"")).unwrap_or(before);
+        unquoted.trim_ascii_end().ends_with(b">>")
+    })
+}
+
+/// Notes the tables that a shell command appends to, and lets it see the rows so far.
 pub fn prepare_command(command: &[u8]) {
     with_files(|files| {
+        for key in appended_by(command).filter(|name| is_table(name)).filter_map(key_of) {
+            files.note_direct(&key);
+        }
         if !files.is_alone {
             for key in shell::words_of(command).filter_map(key_of) {
                 files.release(&key);
