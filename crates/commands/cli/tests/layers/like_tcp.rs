@@ -139,6 +139,15 @@ fn jitter_above_the_latency_does_not_end_slow_start() {
     assert!((0.5..2.0).contains(&ratio), "{ratio}");
 }
 
+/// The layer hasn't measured the path yet, whereas the link has had its handshake.
+#[test]
+fn a_short_outage_delays_the_first_message_as_on_a_link() {
+    let outage = "--faults=at_16s_loss_100%_for_0.1s";
+    let ratio =
+        compare(&format!("sim app.lua -n2 --for=1m --latency=3ms {outage} -- bytes=5e3 gap=0.05"), 1, 1..2);
+    assert!((0.5..2.0).contains(&ratio), "{ratio}");
+}
+
 /// In these runs, two repairs are lost while nothing else is in flight. Losing the next repair too would cost a timeout.
 #[test]
 #[ignore = "full tier: slow"]

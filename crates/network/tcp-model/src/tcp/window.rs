@@ -108,6 +108,11 @@ impl Window {
         }
     }
 
+    /// Whether any round trip is known.
+    pub fn is_measured(&self) -> bool {
+        self.round_trip.is_some()
+    }
+
     /// Notes the round trip of a packet.
     pub fn measure(&mut self, now: Nanos, sent_at: Nanos, was_overtaken: bool) {
         let sample = now - sent_at;

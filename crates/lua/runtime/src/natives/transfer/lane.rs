@@ -20,6 +20,9 @@ const MAX_SILENCE: Nanos = 30 * SECOND;
 const MAX_FRUITLESS_ROUNDS: u32 = 20;
 /// Probes back off to four timeouts, within these bounds, so that a burst of losses can't swallow all of them.
 const MAX_PROBE_INTERVAL: (Nanos, Nanos) = (SECOND, 4 * SECOND);
+/// An unmeasured path has a timeout of a second, whereas an established connection repairs its first loss after 200 ms and a round
+/// trip. So one probe leaves this early. It doesn't count as a timeout, because the path may just be long.
+const EARLY_PROBE: Nanos = SECOND / 4;
 /// Like a datagram, a message is lost if it's sent into an outage, which goes on for this long and drops this many packets.
 const OUTAGE: (Nanos, u64) = (4 * SECOND, 12);
 /// Once enough of them are in flight that a lost receipt doesn't stall the lane.
@@ -323,13 +326,19 @@ impl Lane {
         (self.bytes_in_flight > 0).then(|| self.sent_at.max(self.heard_at) + interval)
     }
 
+    fn early_probe_deadline(&self, window: &Window) -> Option<Nanos> {
+        let ends_with_part = self.packets.back().is_some_and(|packet| packet.bytes > 0);
+        (ends_with_part && !window.is_measured()).then_some(self.sent_at + EARLY_PROBE)
+    }
+
     fn expiry(&self) -> Option<Nanos> {
         Some(self.transfers.front()?.queued.0.max(self.heard_at) + MAX_SILENCE)
     }
 
     /// When [`Lane::advance`] has something to do.
     pub fn deadline(&self, window: &Window) -> Option<Nanos> {
-        [self.loss_deadline(window), self.probe_deadline(window), self.expiry()].into_iter().flatten().min()
+        let probes = [self.early_probe_deadline(window), self.probe_deadline(window)];
+        [self.loss_deadline(window), self.expiry()].into_iter().chain(probes).flatten().min()
     }
 
     /// Does whatever is due. Returns whether it has found a loss.
@@ -371,6 +380,8 @@ impl Lane {
             for _ in 0..copies {
                 self.probe(now, 0, out);
             }
+        } else if self.early_probe_deadline(window).is_some_and(|due| due <= now) {
+            self.probe(now, 0, out);
         }
         has_loss
     }
