@@ -133,7 +133,14 @@ fn the_header_limits_rates_and_the_processor() {
         let real = workspace.run(1, &["--sandbox"]).ended(0);
         assert!(real.err.contains(&format!("reached the limit {name}")), "{real:#?}");
         assert!(real.lines()[0].parse::<f64>().unwrap() > 0.4, "{real:#?}");
-        let simulated = Outcome::of(workspace.splay(&["sim", "app.lua", "--sandbox"])).ended(0);
-        assert!(simulated.err.contains("rehearse those with `splay run --sandbox`"), "{simulated:#?}");
     }
+}
+
+#[test]
+fn a_simulation_refuses_the_rates_of_a_header() {
+    let simulate =
+        |limit| Outcome::of(with_header(limit, "print 'ran'").splay(&["sim", "app.lua", "--sandbox"]));
+    let refused = simulate("send_bytes_per_second 100k").ended(2);
+    assert!(refused.out.is_empty() && refused.err.contains("`splay run --sandbox`"), "{refused:#?}");
+    assert_eq!(simulate("cpu_permille 20").ended(0).lines(), ["ran"]);
 }

@@ -79,9 +79,9 @@ pub fn configuration(
     }
     let schedule = rules.schedule.as_deref().map(schedule).transpose()?;
     let modes = if spec.common.sandbox {
+        let (port, sandboxes) = (engine.port.number, Sandboxes::new(&spec.common, &program)?.simulated()?);
         let folder = |instance| files.create(instance);
         let folders = (1..=spec.instances).map(folder).collect::<Result<Vec<PathBuf>, _>>()?;
-        let (port, sandboxes) = (engine.port.number, Sandboxes::new(&spec.common, &program)?.simulated());
         let mode = move |position: u32| {
             InstanceMode::Sandboxed(sandboxes.of(folders[position as usize - 1].clone(), port))
         };

@@ -36,7 +36,7 @@ use crate::report::draw::draw;
 use crate::report::profile;
 use crate::report::run_folder::RunFolder;
 use crate::report::source_errors::ProgramSources;
-use crate::spec::sandbox::{rehearsed_limits, unsimulated};
+use crate::spec::sandbox::rehearsed_limits;
 
 /// Greatest number of entries of the recording that are printed after a violation.
 const PRINTED_ENTRIES: usize = 20;
@@ -100,9 +100,6 @@ pub fn run(task: &SimTask, forked: Option<ForkedRun>) -> Result<ExitCode, Failur
     sink.set_audit(scenario.audit(plan.clone(), Engine::Simulator, spec.common.deadline()));
     if let Some(limits) = rehearsed_limits(&spec.common, &program)? {
         sink.limit_logs(limits.max_log_bytes);
-        if let Some(departure) = unsimulated(&limits) {
-            sink.depart(departure);
-        }
     }
     if let Some(path) = &task.trace {
         sink.add(Perfetto::create(path, &nodes(spec.instances, spec.engine.port.number))?);

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use splay_common::failure::Failure;
 use splay_common::program_files::{data_files_below, folder_of, path_in_job};
 use splay_model::Limits;
-use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_runtime::host::{FileNotes, SandboxConfig, SentFiles};
 use splay_runtime::program::Program;
 
@@ -41,10 +40,18 @@ impl Sandboxes {
         })
     }
 
-    /// Computation takes no time in a simulation, so there is no CPU time to share.
-    pub fn simulated(mut self) -> Sandboxes {
+    /// Computation takes no time in a simulation, so there is no CPU time to share. Rates would change its timings, but they
+    /// belong to real sockets.
+    pub fn simulated(mut self) -> Result<Sandboxes, Failure> {
+        if self.limits.limits_rates() {
+            return Err(Failure::Usage(
+                "a simulation can't apply the rates in the program's header; rehearse them with `splay run --sandbox`, or \
+                 replace --sandbox with --bandwidth"
+                    .into(),
+            ));
+        }
         self.limits.cpu_permille = 0;
-        self
+        Ok(self)
     }
 
     /// The sandbox of the instance that has its files in `directory`.
@@ -61,15 +68,6 @@ impl Sandboxes {
 /// The limits that a run rehearses; `None`: it has no sandbox.
 pub fn rehearsed_limits(common: &Common, program: &Program) -> Result<Option<Limits>, Failure> {
     if common.sandbox { limits_of(&common.app, &program.text).map(Some) } else { Ok(None) }
-}
-
-/// The warning for a simulation whose program asks for limits that only work in real time.
-pub fn unsimulated(limits: &Limits) -> Option<Departure> {
-    if !limits.limits_rates() && limits.cpu_permille == 0 {
-        return None;
-    }
-    let text = "a simulation doesn't apply the header's rates and CPU share; rehearse those with `splay run --sandbox`";
-    Some(Departure::warning(Cause::Request, text).of_kind(DepartureKind::Limit))
 }
 
 /// The limits of a job, from the source of its program.
