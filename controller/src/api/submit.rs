@@ -431,6 +431,21 @@ mod tests {
     }
 
     #[test]
+    fn instances_and_faults_are_accepted_up_to_their_limits() {
+        let is_accepted = |instances, script_bytes| {
+            let faults = Some("#".repeat(script_bytes));
+            check_submission(&Submission { instances, faults, ..Submission::default() }).is_ok()
+        };
+        assert!(is_accepted(100_000, 256 << 10));
+        assert!(!is_accepted(100_001, 1) && !is_accepted(1, (256 << 10) + 1));
+
+        let most = "from 0s to 100000s every 1s for 0.5s pause {1}\n";
+        assert!(TestbedFaults::parse(most).is_ok());
+        let error = TestbedFaults::parse(&format!("{most}at 1s crash {{1}}")).unwrap_err();
+        assert!(error.to_string().contains("at most 100000 faults"), "{error}");
+    }
+
+    #[test]
     fn splayds_get_one_way_milliseconds() {
         let topology = Some("from;to;rtt (us)\na;b;9000\nb;a;30000\n".to_owned());
         let submission = Submission { topology, ..Submission::default() };

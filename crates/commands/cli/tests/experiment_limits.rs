@@ -250,6 +250,38 @@ mod long {
 
     #[test]
     #[ignore = "long tier"]
+    fn a_reference_and_a_trace_at_their_limits() {
+        for (keys, name, start, mebibytes) in [
+            (format!("instances = 2\n{PLOT}reference = 'r.csv'"), "r.csv", "instances,length\n2,0\n#", 16),
+            ("churn = 'c.trace'".to_owned(), "c.trace", "0\n0\n#", 128),
+        ] {
+            let workspace = Workspace::with(PROGRAM);
+            workspace.write("e.toml", &format!("app = 'app.lua'\n{keys}"));
+            workspace.write(name, &(start.to_owned() + &" ".repeat((mebibytes << 20) - start.len())));
+            capped(&workspace, 200, 4000, RUN).ended(0);
+        }
+    }
+
+    #[test]
+    #[ignore = "long tier"]
+    fn the_numbers_of_seeds_and_runs() {
+        for (keys, runs) in
+            [("seeds = '1-100000'", 100_000), ("seeds = '1-50000'\narguments.n = [1, 2, 3, 4, 5]", 250_000)]
+        {
+            let planned = capped(&workspace(keys), 100, 2000, "experiment run e.toml --dry-run").ended(0);
+            says(&planned, &format!("{runs} runs are missing"));
+        }
+        for (keys, message) in [
+            ("seeds = '1-100001'", "more than 100000 seeds"),
+            ("seeds = '1-99999,100001-100002'", "more than 100000 seeds"),
+            ("seeds = '1-50001'\narguments.n = [1, 2, 3, 4, 5]", "the limit is 250000"),
+        ] {
+            refuses(&workspace(keys), RUN, 4, message);
+        }
+    }
+
+    #[test]
+    #[ignore = "long tier"]
     fn pack_writes_no_archive_that_verify_refuses() {
         let workspace = workspace("");
         workspace.write("app.lua", "require('splay.measure')('size', io.open 'zeros':seek 'end')");

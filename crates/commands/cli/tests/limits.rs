@@ -16,8 +16,12 @@ const IDLE: &str = "require 'splay.base' events.run(function() events.sleep(100)
 
 /// Runs `splay WORDS` in a shell, with this much memory for its data.
 fn capped(workspace: &Workspace, megabytes: u32, words: &str) -> Outcome {
+    capped_for(workspace, 20, megabytes, words)
+}
+
+fn capped_for(workspace: &Workspace, seconds: u32, megabytes: u32, words: &str) -> Outcome {
     let mut command = Command::new("sh");
-    command.arg("-c").arg(format!("ulimit -d {megabytes}000 && ulimit -t 20 && exec \"$0\" {words}"));
+    command.arg("-c").arg(format!("ulimit -d {megabytes}000 && ulimit -t {seconds} && exec \"$0\" {words}"));
     command.arg(assert_cmd::cargo::cargo_bin("splay")).current_dir(workspace.path());
     Outcome::of(command)
 }
@@ -69,6 +73,8 @@ fn a_file_beyond_its_limit_is_refused_unread() {
     ] {
         assert_refused(&workspace, words, status, "a Lua file may have at most 128 MiB");
     }
+    sparse(&workspace, "big.json", 256 * MIB + 1, b"[", b"]");
+    assert_refused(&workspace, "check big.json", 4, "at most 256 MiB");
     sparse(&workspace, "view.json", 3000 * MIB, b"", b"");
     assert_refused(&workspace, "plot view.json ring", 3, "expected value at line 1");
 }
@@ -78,11 +84,13 @@ fn a_file_beyond_its_limit_is_refused_unread() {
 fn a_file_at_its_limit_is_read() {
     let workspace = Workspace::with(IDLE);
     for (words, limit) in TEXTS {
-        // Only a command that has read the file knows what it is. Reading 2 GiB would be too expensive for a test.
-        sparse(&workspace, "big", limit.min(129) * MIB, b"\x1f\x8b", b"");
-        let err = capped(&workspace, 1000, words).err;
+        // Only a command that has read the file knows what it is.
+        sparse(&workspace, "big", limit * MIB, b"\x1f\x8b", b"");
+        let err = capped(&workspace, if limit > 1000 { 4000 } else { 1000 }, words).err;
         assert!(err.contains("unpack it with `gunzip`"), "{words}: {err}");
     }
+    sparse(&workspace, "big.json", 256 * MIB, b"[", b"]");
+    assert!(capped(&workspace, 1000, "check big.json").ended(4).err.contains("it has bytes of value 0"));
     sparse(&workspace, "big.lua", 128 * MIB, b"return 7 --", b"\n");
     assert_eq!(capped(&workspace, 2000, "lua -e 'print((require \"big\"))'").ended(0).out, "7\n");
 }
@@ -97,6 +105,7 @@ fn large_scripts_and_traces_are_refused_before_they_expand() {
         ("--churn", "at 0s join 1000\nfrom 0s to 30d const churn 10% per 1m".to_owned(), events),
         ("--churn", "at 0s join 1000\nfrom 0s to 30d sessions exponential(mean 1m)".to_owned(), events),
         ("--churn", "0\n".repeat(5_000_001), "more than 5000000 nodes"),
+        ("-n 2 --faults", "from 0s to 100001s every 1s pause {1}".to_owned(), "more than 100000 times"),
         ("-n 2 --faults", "from 0s to 1d every 1s pause {1}\n".repeat(2315), "more than 200000000 faults"),
         ("-n 2 --faults", "from 0s to 1d every 1s uplink 1Mbps\n".repeat(12), "more than 1000000 changes"),
         ("-n 100 --faults", "from 0s to 1d every 1s leave {1..100}".to_owned(), events),
@@ -257,5 +266,38 @@ fn a_convergence_check_rarely_reads_a_growing_state_before_its_deadline() {
         let outcome = capped(&workspace, 200, "sim app.lua -n 2").ended(status);
         assert!(outcome.err.contains(verdict) && !outcome.err.contains("every few steps"), "{outcome:#?}");
         assert!(outcome.lines()[0].parse::<u32>().unwrap() < 5000, "{outcome:#?}");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "long tier"]
+    fn scripts_and_traces_at_their_limits_work() {
+        let workspace = Workspace::with(IDLE);
+        for (script, summary) in [
+            ("at 0s join 2500000\nat 1s leave 2500000".to_owned(), "2500000 joins, 2500000 leaves"),
+            ("0\n".repeat(5_000_000), "5000000 nodes"),
+        ] {
+            workspace.write("script", &script);
+            let outcome = capped_for(&workspace, 100, 3000, "churn check script").ended(0);
+            assert!(outcome.out.contains(summary), "{outcome:#?}");
+        }
+        for (script, event, count) in [
+            ("from 1s to 100001s every 1s uplink 1Mbps\n".repeat(10), r#""event":"fault""#, 10),
+            ("from 1s to 50001s every 1s leave {1..100}".to_owned(), r#""event":"churn""#, 200),
+        ] {
+            workspace.write("script", &script);
+            capped(&workspace, 1000, "sim app.lua -q -n 100 --for 1.5s --faults script").ended(0);
+            assert_eq!(workspace.result("events.jsonl").matches(event).count(), count);
+        }
+    }
+
+    #[test]
+    #[ignore = "long tier"]
+    fn the_largest_generated_topology_works() {
+        let workspace = Workspace::with(IDLE);
+        capped_for(&workspace, 200, 8000, "sim app.lua -n 2 --for 1s --topology star:n=5000000").ended(0);
     }
 }

@@ -181,11 +181,11 @@ impl FromStr for Seeds {
             if last < first {
                 return Err(error());
             }
-            if last - first >= MAX_SEEDS || seeds.len() as u64 >= MAX_SEEDS {
+            // A seed counts once.
+            seeds.extend((first..=last).filter(|seed| seen.insert(*seed)).take(MAX_SEEDS as usize + 1));
+            if seeds.len() as u64 > MAX_SEEDS {
                 return Err(format!("more than {MAX_SEEDS} seeds"));
             }
-            // A seed counts once.
-            seeds.extend((first..=last).filter(|seed| seen.insert(*seed)));
         }
         Ok(Seeds { list: seeds, is_bare: !text.contains(['-', ',']) })
     }
