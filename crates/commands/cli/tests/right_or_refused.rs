@@ -33,6 +33,8 @@ fn a_setting_that_no_node_reads_fails_the_run() {
     splay(&workspace, "sim app.lua -n 3 -- first.size=2 second.size=2 own.size=2").ended(0);
     says(splay(&workspace, "sim app.lua -n 3 -- chord.period=2").ended(16), "`chord.period=2` had no effect");
     says(splay(&workspace, "hunt app.lua -n 3 -- chord.period=2").ended(2), "`chord.period=2` had no effect");
+    says(splay(&workspace, "explore app.lua -n 3 -- chord.period=2").ended(2), "NAME.SETTING had no effect");
+    says(splay(&workspace, "explore app.lua -n 3 -- second.size=2").ended(5), "nothing was checked");
     workspace.write("e.toml", "app = 'app.lua'\narguments = { 'chord.period' = 2 }");
     says(splay(&workspace, "experiment run e.toml").ended(2), "`chord.period` had no effect");
 

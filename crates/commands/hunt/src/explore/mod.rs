@@ -89,6 +89,13 @@ pub fn execute(args: &ExploreArgs) -> Result<ExitCode, Failure> {
             spec.common.app.display()
         )));
     }
+    if shared.runs.load(SeqCst) > 0 && !shared.has_read_settings.load(SeqCst) {
+        return Err(Failure::Usage(
+            "an argument of the form NAME.SETTING had no effect, because no node started that protocol; remove it, or name a \
+             protocol that the program runs"
+                .into(),
+        ));
+    }
     let violation = match shared.found() {
         Some(path) => Some(Violation::repeat(args, &program, &results, &path)?),
         None => None,

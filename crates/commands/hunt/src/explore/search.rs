@@ -13,6 +13,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, WaitOptions, WaitStatus, set_parent_process_death_signal, waitpid};
 use splay_common::failure::{Failure, STATUS_MACHINE};
 use splay_engines::sim::fork::leave;
+use splay_model::departure::{Departure, DepartureKind};
 use splay_runtime::fork::descriptors::Descriptor;
 use splay_runtime::fork::with_single_thread;
 use splay_simulator::SimulationConfig;
@@ -128,6 +129,10 @@ impl Exploration {
                 self.shared.checks.add(&outcome.checks);
                 if outcome.found.is_some() {
                     self.shared.report(&explorer.path);
+                }
+                let is_unread = |departure: &Departure| departure.kind == DepartureKind::UnreadSetting;
+                if !explorer.is_given_up && !outcome.departures.iter().any(is_unread) {
+                    self.shared.has_read_settings.store(true, SeqCst);
                 }
                 self.shared.runs.fetch_add(u64::from(!explorer.is_given_up), SeqCst);
             }

@@ -35,6 +35,8 @@ pub struct Shared {
     pub checks: CheckLog,
     /// Several processes have written to the same files.
     pub has_mixed_files: AtomicBool,
+    /// Some complete run has read every setting that the arguments have for a layer.
+    pub has_read_settings: AtomicBool,
     /// Every process ends soon.
     pub stop: AtomicBool,
     /// Number of further processes that may simulate at the same time.
