@@ -21,6 +21,28 @@ fn a_slip_is_named_rather_than_its_consequence() {
 }
 
 #[test]
+fn a_slip_beside_the_settings_of_a_layer_is_refused() {
+    let workspace = Workspace::with(
+        "require('splay.measure')('size', require('splay.layer').new('own', {}, { size = 1 }).p.size)",
+    );
+    let run = |arguments: &str| {
+        workspace.write("e.toml", &format!("app = 'app.lua'\ninstances = 2\n[arguments]\n{arguments}"));
+        experiment(&workspace, &["run", "e.toml"])
+    };
+    for (arguments, message) in [
+        ("'own.size' = 2\nloss = '50%'", "`loss` is under [arguments]"),
+        ("own.size = 2", "in quotes, as \"own.size\""),
+        ("own.size = [2, 3]", "needs quotes"),
+        ("[arguments.kademlia]\nk = 2", "in quotes, as \"kademlia.k\""),
+        ("[[plot]]\nx = 'instances'\ny = 'size'\nseeds = '1-2'", "belongs above the first table"),
+    ] {
+        says(&run(arguments).ended(4), message);
+    }
+    run("'own.size' = 2\nmode = { fast = 1 }\n[arguments.style]\nplain = 1").ended(0);
+    assert_eq!(column(&workspace, "size"), ["2"]);
+}
+
+#[test]
 fn a_declared_parameter_may_have_the_name_of_an_option() {
     let workspace = Workspace::with("require('splay.cli').parameters { loss = 0 }");
     workspace.write("e.toml", "app = 'app.lua'\ninstances = 2\n[arguments]\nloss = 1");

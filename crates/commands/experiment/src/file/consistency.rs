@@ -42,7 +42,10 @@ impl Experiment {
                 || factor.levels.iter().all(|level| level.sets.iter().any(|set| set.role == Role::App))
         };
         if !self.factors.iter().any(gives_app) {
-            return Err(lines.error(1, "`app` is missing: the program's file, or the name of an application"));
+            return Err(lines.error(
+                1,
+                "`app` is missing: the program's file, or the name of an application, above the first table",
+            ));
         }
         Ok(())
     }

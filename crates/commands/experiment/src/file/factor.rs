@@ -71,6 +71,8 @@ pub struct Setting {
     pub further_values: Vec<String>,
     /// The file says `true` or `false`.
     pub is_boolean: bool,
+    /// The file says `FACTOR.LEVEL = VALUE`.
+    pub has_dotted_key: bool,
     /// Keys that change together, each with one level.
     pub sets: Vec<Factor>,
 }
@@ -104,6 +106,8 @@ impl Factor {
     ) -> Result<Factor, Failure> {
         let (name, line) = (key.get_ref().to_string(), lines.of(key));
         let sends_files = role == Role::Option && name == SENT_FILE;
+        // Such a table has no brackets, so the parser gives it the place of its key.
+        let has_dotted_key = value.span() == key.span();
         let level = |level_name: Option<String>, value: &DeValue<'_>| {
             if sends_files && let DeValue::Array(items) = value {
                 let files: Option<Vec<String>> = items.iter().map(|item| text_of(item.get_ref())).collect();
@@ -114,7 +118,8 @@ impl Factor {
                 return Ok(Setting { name: level_name, value, further_values: files, ..Setting::default() });
             }
             let text = text_of(value).ok_or_else(|| {
-                let is_nested = level_name.is_some() && matches!(value, DeValue::Table(_));
+                let is_nested =
+                    level_name.is_some() && (has_dotted_key || matches!(value, DeValue::Table(_)));
                 let hint =
                     if is_nested { "; a name that contains a dot needs quotes: \"v1.2\" = ..." } else { "" };
                 lines
@@ -128,7 +133,13 @@ impl Factor {
             let is_boolean = matches!(value, DeValue::Boolean(_));
             let level_name = level_name.unwrap_or_else(|| text.clone());
             let value = if role == Role::App { program(lines, line, &text)? } else { text };
-            Ok::<_, Failure>(Setting { name: level_name, value, is_boolean, ..Setting::default() })
+            Ok::<_, Failure>(Setting {
+                name: level_name,
+                value,
+                is_boolean,
+                has_dotted_key,
+                ..Setting::default()
+            })
         };
         let mut levels = match value.get_ref() {
             list @ DeValue::Array(_) if sends_files => vec![level(None, list)?],

@@ -322,8 +322,11 @@ impl Plot {
                     if !KEYS.contains(&name) {
                         let near = most_similar(name, KEYS.into_iter());
                         let hint = near.map(|near| format!("did you mean `{near}`? ")).unwrap_or_default();
-                        let message =
-                            format!("unknown key `{name}` in a plot; {hint}valid keys: {}", KEYS.join(", "));
+                        let message = format!(
+                            "unknown key `{name}` in a plot; {hint}valid keys: {}. A key of the whole experiment belongs above \
+                             the first table",
+                            KEYS.join(", ")
+                        );
                         return Err(lines.error(at, message));
                     }
                     let mut text = text_of(value)

@@ -1,5 +1,5 @@
 -- Runs a program, and reports the first argument that its call of `cli.parameters` refuses.
--- If it refuses none, an empty file beside the report says so.
+-- If it refuses none, a file beside the report lists the parameters.
 -- It also tries the further arguments that another file there lists, and names those that fail.
 -- Arguments: the program, its folder, the file for the report, and the program's own arguments.
 local cjson, cli = require "cjson", require "splay.cli"
@@ -39,7 +39,8 @@ local function report_refusal(defaults, list)
       return file:close()
     end
   end
-  local file = assert(io.open(report .. ".declared", "w"))
+  local file = assert(io.open(report .. ".declared", "a"))
+  for name in pairs(defaults) do file:write(tostring(name), "\n") end
   file:close()
 end
 

@@ -9,10 +9,11 @@ use serde::Deserialize;
 use splay_common::failure::Failure;
 use splay_common::pool::own_command;
 use splay_common::program_files::read_file;
+use splay_common::shipped;
 use splay_common::temporary::TemporaryFolder;
 use splay_model::seed::Seed;
 
-use crate::file::factor::{Factor, Role, Setting};
+use crate::file::factor::{Factor, Role, SENT_FILE, Setting};
 use crate::file::task::Task;
 use crate::run::check::{examples, is_top_level_key, wrong};
 use crate::run::loaded::Loaded;
@@ -21,7 +22,7 @@ use crate::store::plan::{PlannedRun, option_word};
 /// The program that runs the user's, and writes a [`Refusal`].
 const CHECKER: &str = include_str!("check_parameters.lua");
 
-/// The checker creates this file if `splay.cli` has accepted all arguments.
+/// The checker lists the parameters that the program and its layers have declared, one on each line.
 const DECLARED: &str = "refusal.json.declared";
 
 /// The checker reads further arguments from the first file, and writes the indices of those that are refused to the second.
@@ -45,8 +46,13 @@ fn refusal(run: &PlannedRun, further: &[&String], folder: &Path) -> Result<Optio
         std::path::absolute(&run.app).map_err(|source| Failure::Read { path: run.app.clone(), source })?;
     let (checker, report) = (folder.join("check_parameters.lua"), folder.join("refusal.json"));
     let further = serde_json::json!(further).to_string();
-    let files =
-        [(&checker, CHECKER), (&report, ""), (&folder.join(FURTHER), &further), (&folder.join(DOUBTFUL), "")];
+    let files = [
+        (&checker, CHECKER),
+        (&report, ""),
+        (&folder.join(FURTHER), &further),
+        (&folder.join(DOUBTFUL), ""),
+        (&folder.join(DECLARED), ""),
+    ];
     for (path, content) in files {
         fs::write(path, content).map_err(|source| Failure::Write { path: path.clone(), source })?;
     }
@@ -197,39 +203,56 @@ impl Loaded {
                     checked.insert((&run.app, argument));
                 }
             }
-            let is_declared = fs::remove_file(temporary.path().join(DECLARED)).is_ok();
+            let declared =
+                String::from_utf8_lossy(&read_file(&temporary.path().join(DECLARED))?).into_owned();
             let factors = &self.experiment.factors;
             let sets = factors.iter().flat_map(|factor| &factor.levels).flat_map(|level| &level.sets);
             let mut arguments = factors.iter().chain(sets).filter(|factor| factor.role == Role::Argument);
             let Some(Refusal { argument, message }) = refusal else {
-                // Many programs have a parameter `file`, and one that isn't sent is missed at once.
-                let is_misplaced = |factor: &&Factor| {
-                    run.arguments.iter().any(|given| given.split('=').next() == Some(&factor.name[..]))
-                        && is_top_level_key(&factor.name, run.engine, self.cli)
-                        && factor.name != crate::file::factor::SENT_FILE
-                };
-                if !is_declared && let Some(factor) = arguments.find(is_misplaced) {
-                    let message = format!(
-                        "`{}` is under [arguments], so only the program would get it; if you mean the experiment's key, move it \
-                         above the first table, and otherwise declare it with `cli.parameters` when the program starts",
-                        factor.name
-                    );
-                    return Err(wrong(&self.experiment, factor, message));
+                for factor in arguments {
+                    let is_given = run.arguments.iter().any(|given| name_of(given) == factor.name);
+                    if is_given
+                        && !declared.lines().any(|name| name == factor.name)
+                        && let Some(slip) = self.likely_slip(factor, run)
+                    {
+                        let message = format!(
+                            "{slip}, and otherwise declare it with `cli.parameters` when the program starts"
+                        );
+                        return Err(wrong(
+                            &self.experiment,
+                            factor,
+                            format!(
+                                "`{}` is under [arguments], so only the program would get it; {message}",
+                                factor.name
+                            ),
+                        ));
+                    }
                 }
                 continue;
             };
             let name = argument.split_once('=').map(|(name, _)| name);
             if let Some(factor) = arguments.find(|factor| Some(&factor.name[..]) == name) {
-                let is_key = is_top_level_key(&factor.name, run.engine, self.cli);
-                let hint = if is_key {
-                    "; if you mean the experiment's key, move it above the first table"
-                } else {
-                    ""
-                };
-                return Err(wrong(&self.experiment, factor, message + hint));
+                let hint = self.likely_slip(factor, run).map(|slip| format!("; {slip}"));
+                return Err(wrong(&self.experiment, factor, message + hint.as_deref().unwrap_or("")));
             }
         }
         Ok(())
+    }
+
+    /// Advice for an argument that the program hasn't declared, if the file's author may have meant something else by it.
+    fn likely_slip(&self, argument: &Factor, run: &PlannedRun) -> Option<String> {
+        let Factor { name, levels, .. } = argument;
+        // Many programs have a parameter `file`, and one that isn't sent is missed at once.
+        if is_top_level_key(name, run.engine, self.cli) && name != SENT_FILE {
+            return Some("if you mean the experiment's key, move it above the first table".to_owned());
+        }
+        // To TOML, `chord.period = 5` is a table `chord`, and so a factor with the level `period`.
+        let level = levels.first()?;
+        let is_table_of_protocol = level.name != level.value && shipped::module(name).is_some();
+        if !level.has_dotted_key && !is_table_of_protocol {
+            return None;
+        }
+        Some(format!("if you mean a layer's setting, write its name in quotes, as \"{name}.{}\"", level.name))
     }
 
     /// Names the user's files in a message, instead of their copies.
