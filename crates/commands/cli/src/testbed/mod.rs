@@ -82,17 +82,21 @@ impl ControllerArgs {
             let token = token.unwrap_or_else(|| session.token.clone());
             return Client::new(&session.url, &session.fingerprint, Some(token));
         }
+        let known: Vec<&str> = sessions.controllers.keys().map(String::as_str).collect();
+        let known = if known.is_empty() {
+            "none is known".to_owned()
+        } else {
+            format!("known: {}", known.join(", "))
+        };
         let Some(url) = address(&wanted) else {
-            let known: Vec<&str> = sessions.controllers.keys().map(String::as_str).collect();
-            let known = if known.is_empty() {
-                "none is known".to_owned()
-            } else {
-                format!("known: {}", known.join(", "))
-            };
-            return Err(Failure::NotLoggedIn(format!("no controller `{wanted}`: {known}")));
+            let message =
+                format!("no controller `{wanted}`: {known}; an address has the form https://HOST:PORT");
+            return Err(Failure::NotLoggedIn(message));
         };
         let Some(token) = token else {
-            return Err(Failure::NotLoggedIn(format!("not logged in to {url}: `splay login {url}`")));
+            return Err(Failure::NotLoggedIn(format!(
+                "not logged in to {url}: `splay login {url}` ({known})"
+            )));
         };
         let fingerprint = variable("SPLAY_FINGERPRINT").unwrap_or_default();
         Client::new(&url, &fingerprint, Some(token))
