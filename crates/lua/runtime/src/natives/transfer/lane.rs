@@ -21,7 +21,7 @@ const MAX_FRUITLESS_ROUNDS: u32 = 20;
 /// Probes back off to four timeouts, within these bounds, so that a burst of losses can't swallow all of them.
 const MAX_PROBE_INTERVAL: (Nanos, Nanos) = (SECOND, 4 * SECOND);
 /// An unmeasured path has a timeout of a second, whereas an established connection repairs its first loss after 200 ms and a round
-/// trip. So one probe leaves this early. It doesn't count as a timeout, because the path may just be long.
+/// trip. So a probe follows its parts this early. It doesn't count as a timeout, because the path may just be long.
 const EARLY_PROBE: Nanos = SECOND / 4;
 /// Like a datagram, a message is lost if it's sent into an outage, which goes on for this long and drops this many packets.
 const OUTAGE: (Nanos, u64) = (4 * SECOND, 12);
