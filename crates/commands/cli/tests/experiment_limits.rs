@@ -250,10 +250,11 @@ mod long {
 
     #[test]
     #[ignore = "long tier"]
-    fn a_reference_and_a_trace_at_their_limits() {
+    fn the_files_that_it_names_at_their_limits() {
         for (keys, name, start, mebibytes) in [
             (format!("instances = 2\n{PLOT}reference = 'r.csv'"), "r.csv", "instances,length\n2,0\n#", 16),
             ("churn = 'c.trace'".to_owned(), "c.trace", "0\n0\n#", 128),
+            ("figures = 'f.lua'".to_owned(), "f.lua", "return function() return {} end --", 128),
         ] {
             let workspace = Workspace::with(PROGRAM);
             workspace.write("e.toml", &format!("app = 'app.lua'\n{keys}"));

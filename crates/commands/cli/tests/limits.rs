@@ -222,6 +222,12 @@ fn a_recording_is_refused_before_it_expands_too_far() {
     std::fs::write(workspace.path().join("bad.rec"), [entries, &long_entry].concat()).unwrap();
     assert_refused(&workspace, "replay bad.rec --list", 3, "an entry expands to more than 128 MiB");
 
+    // One that claims a byte less is read, and turns out to be cut off.
+    let longest_entry = zstd::encode_all(&[0, 2, 1, 0x80, 0x80, 0x80, 0x40][..], 1).unwrap();
+    std::fs::write(workspace.path().join("bad.rec"), [entries, &longest_entry].concat()).unwrap();
+    let cut = capped(&workspace, 1000, "replay bad.rec --list");
+    assert!(cut.out.contains("hello") && !cut.err.contains("expands"), "{cut:#?}");
+
     let mut bad = File::create(workspace.path().join("bad.rec")).unwrap();
     bad.write_all(&good).unwrap();
     for (claimed, reason) in [(128 * MIB + 1, "expand to more than 128 MiB"), (10, "EOF while parsing")] {
