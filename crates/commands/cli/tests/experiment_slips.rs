@@ -32,6 +32,7 @@ fn a_slip_beside_the_settings_of_a_layer_is_refused() {
     for (arguments, message) in [
         ("'own.size' = 2\nloss = '50%'", "`loss` is under [arguments]"),
         ("own.size = 2", "in quotes, as \"own.size\""),
+        ("[arguments.own]\nsize = 2", "in quotes, as \"own.size\""),
         ("own.size = [2, 3]", "needs quotes"),
         ("[arguments.kademlia]\nk = 2", "in quotes, as \"kademlia.k\""),
         ("[[plot]]\nx = 'instances'\ny = 'size'\nseeds = '1-2'", "belongs above the first table"),

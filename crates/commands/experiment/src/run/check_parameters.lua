@@ -1,5 +1,5 @@
 -- Runs a program, and reports the first argument that its call of `cli.parameters` refuses.
--- If it refuses none, a file beside the report lists the parameters.
+-- If it refuses none, a file beside the report lists the parameters, and `NAME.` for each layer.
 -- It also tries the further arguments that another file there lists, and names those that fail.
 -- Arguments: the program, its folder, the file for the report, and the program's own arguments.
 local cjson, cli = require "cjson", require "splay.cli"
@@ -27,6 +27,12 @@ local function try_further(defaults, list)
   file:close()
 end
 
+local function declare(name)
+  local file = assert(io.open(report .. ".declared", "a"))
+  file:write(tostring(name), "\n")
+  file:close()
+end
+
 local function report_refusal(defaults, list)
   -- Wrong defaults are not the fault of an argument.
   if not pcall(parameters, defaults, {}) then return end
@@ -39,10 +45,16 @@ local function report_refusal(defaults, list)
       return file:close()
     end
   end
-  local file = assert(io.open(report .. ".declared", "a"))
-  for name in pairs(defaults) do file:write(tostring(name), "\n") end
-  file:close()
+  for name in pairs(defaults) do declare(name) end
 end
+
+local layer = require "splay.layer"
+local new_layer = layer.new
+
+rawset(layer, "new", function(protocol, ...)
+  declare(tostring(protocol) .. ".")
+  return new_layer(protocol, ...)
+end)
 
 function cli.parameters(defaults, list)
   report_refusal(defaults, list)

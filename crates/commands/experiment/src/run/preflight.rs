@@ -22,7 +22,7 @@ use crate::store::plan::{PlannedRun, option_word};
 /// The program that runs the user's, and writes a [`Refusal`].
 const CHECKER: &str = include_str!("check_parameters.lua");
 
-/// The checker lists the parameters that the program and its layers have declared, one on each line.
+/// The checker lists the parameters that the program and its layers have declared, and `NAME.` for each protocol that starts.
 const DECLARED: &str = "refusal.json.declared";
 
 /// The checker reads further arguments from the first file, and writes the indices of those that are refused to the second.
@@ -213,26 +213,21 @@ impl Loaded {
                     let is_given = run.arguments.iter().any(|given| name_of(given) == factor.name);
                     if is_given
                         && !declared.lines().any(|name| name == factor.name)
-                        && let Some(slip) = self.likely_slip(factor, run)
+                        && let Some(slip) = self.likely_slip(factor, run, &declared)
                     {
                         let message = format!(
-                            "{slip}, and otherwise declare it with `cli.parameters` when the program starts"
+                            "`{}` is under [arguments], so only the program would get it; {slip}, and otherwise declare it with \
+                             `cli.parameters` when the program starts",
+                            factor.name
                         );
-                        return Err(wrong(
-                            &self.experiment,
-                            factor,
-                            format!(
-                                "`{}` is under [arguments], so only the program would get it; {message}",
-                                factor.name
-                            ),
-                        ));
+                        return Err(wrong(&self.experiment, factor, message));
                     }
                 }
                 continue;
             };
             let name = argument.split_once('=').map(|(name, _)| name);
             if let Some(factor) = arguments.find(|factor| Some(&factor.name[..]) == name) {
-                let hint = self.likely_slip(factor, run).map(|slip| format!("; {slip}"));
+                let hint = self.likely_slip(factor, run, &declared).map(|slip| format!("; {slip}"));
                 return Err(wrong(&self.experiment, factor, message + hint.as_deref().unwrap_or("")));
             }
         }
@@ -240,7 +235,7 @@ impl Loaded {
     }
 
     /// Advice for an argument that the program hasn't declared, if the file's author may have meant something else by it.
-    fn likely_slip(&self, argument: &Factor, run: &PlannedRun) -> Option<String> {
+    fn likely_slip(&self, argument: &Factor, run: &PlannedRun, declared: &str) -> Option<String> {
         let Factor { name, levels, .. } = argument;
         // Many programs have a parameter `file`, and one that isn't sent is missed at once.
         if is_top_level_key(name, run.engine, self.cli) && name != SENT_FILE {
@@ -248,7 +243,9 @@ impl Loaded {
         }
         // To TOML, `chord.period = 5` is a table `chord`, and so a factor with the level `period`.
         let level = levels.first()?;
-        let is_table_of_protocol = level.name != level.value && shipped::module(name).is_some();
+        let has_started = declared.lines().any(|line| line.strip_suffix('.') == Some(name));
+        let is_table_of_protocol =
+            level.name != level.value && (has_started || shipped::module(name).is_some());
         if !level.has_dotted_key && !is_table_of_protocol {
             return None;
         }
