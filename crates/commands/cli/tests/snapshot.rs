@@ -5,7 +5,7 @@ use splay_model::seed::SplitMix64;
 
 use crate::support::experiment::{column, experiment, says};
 use crate::support::testbed::inside;
-use crate::support::{Outcome, Workspace, eventually};
+use crate::support::{Outcome, Running, Workspace, eventually};
 
 /// Lua code that waits until [`with_edits`] has saved its edits. Only the first run has to wait.
 fn wait_for_edits(workspace: &Workspace) -> String {
@@ -360,12 +360,13 @@ fn a_hangup_leaves_no_copies() {
         "run app.lua",
     ];
     for line in lines {
-        let workspace = Workspace::with(program);
-        let running = workspace.start(&line.split(' ').collect::<Vec<_>>());
-        let prefix = format!("splay-files-{}-", running.child.id());
+        // The shared temporary folder has the copies of killed processes, whose numbers get reused.
+        let (workspace, temporary) = (Workspace::with(program), Workspace::new());
+        let mut command = workspace.background(&line.split(' ').collect::<Vec<_>>());
+        let running = Running::new(command.env("TMPDIR", temporary.path()).spawn().unwrap());
         let has_copies = || {
-            let mut entries = std::fs::read_dir(std::env::temp_dir()).unwrap().flatten();
-            entries.any(|entry| entry.file_name().to_string_lossy().starts_with(&prefix))
+            let mut entries = std::fs::read_dir(temporary.path()).unwrap().flatten();
+            entries.any(|entry| entry.file_name().to_string_lossy().starts_with("splay-files-"))
         };
         eventually("the program starts", || workspace.path().join("begun").exists());
         assert!(has_copies(), "{line}");

@@ -84,6 +84,11 @@ impl Workspace {
 
     /// Starts a command in the background.
     pub fn start(&self, words: &[&str]) -> Running {
+        Running::new(self.background(words).spawn().expect("built by cargo"))
+    }
+
+    /// The command that [`Workspace::start`] spawns.
+    pub fn background(&self, words: &[&str]) -> std::process::Command {
         let mut command = std::process::Command::new(assert_cmd::cargo::cargo_bin("splay"));
         // It would ignore hang-ups if the tests run under `nohup`.
         // SAFETY: `signal` may be called between `fork` and `exec`.
@@ -93,15 +98,13 @@ impl Workspace {
                 Ok(())
             });
         }
-        let child = command
+        command
             .current_dir(self.path())
             .args(words)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("built by cargo");
-        Running::new(child)
+            .stderr(Stdio::piped());
+        command
     }
 
     pub fn folder_of_results(&self) -> PathBuf {
