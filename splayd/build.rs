@@ -4,7 +4,7 @@ use std::fs;
 
 fn main() {
     let exports =
-        fs::canonicalize("../crates/lua/luajit/exports.list").expect("the list of exported symbols");
+        fs::canonicalize("../crates/runtime/luajit/exports.list").expect("the list of exported symbols");
     println!("cargo:rerun-if-changed={}", exports.display());
     println!("cargo:rustc-link-arg-bins=-Xlinker");
     println!("cargo:rustc-link-arg-bins=--dynamic-list={}", exports.display());

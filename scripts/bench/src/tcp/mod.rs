@@ -17,7 +17,7 @@ pub use fans::fans;
 use link::{CLIENT, Host, Link, SERVER};
 
 /// The exchanges, with the kernel's times. The tests of the simulator compare with them.
-const EXCHANGES: &str = include_str!("../../../../crates/lua/simulator/tests/network/linux.csv");
+const EXCHANGES: &str = include_str!("../../../../crates/simulator/tests/network/linux.csv");
 
 /// Columns of that file that describe an exchange.
 const SETTINGS: usize = 6;
