@@ -1,4 +1,4 @@
-//! Tests what pages and recordings know of a run: fates, causes and states. `scripts/pages/check` looks at the pages.
+//! Tests what pages and recordings know of a run: fates, causes and states. `scripts/suites/pages/check` looks at the pages.
 
 use serde_json::{Value, json};
 

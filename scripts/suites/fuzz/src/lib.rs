@@ -1,4 +1,4 @@
-//! The targets of `scripts/fuzz`: each takes bytes as a peer or a file could have them, and panics at a fault.
+//! The targets of `scripts/suites/fuzz/check`: each takes bytes as a peer or a file could have them, and panics at a fault.
 //! Add the input of a finding to the examples of its target. The tests try them, and some seeded mutations.
 
 #![forbid(unsafe_code)]

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 SCRIPTS = Path(__file__).resolve().parent
-ROOT = SCRIPTS.parent.parent
+ROOT = SCRIPTS.parents[2]
 PROGRAMS = ["splay", "splayd", "splay-controller"]
 
 # Only a command that hangs takes this long.

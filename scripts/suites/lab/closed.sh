@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2154
-# A part of scripts/check-lab, whose functions and variables it uses. A second user's jobs try to read, write into and end the jobs
+# A part of scripts/suites/lab/check, whose functions and variables it uses. A second user's jobs try to read, write into and end the jobs
 # of a first user, and to take their ports. Meanwhile a small testbed runs jobs with one machine behind address translation.
 
-closed_programs=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/../../splayd/tests/perimeter" && pwd)
+closed_programs=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/../../../splayd/tests/perimeter" && pwd)
 
 # Submits a job of two instances that serve, and try each other. The first argument is the seconds that they serve afterwards.
 closed_serve() { # seconds, command that submits

@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # scripts/check-lab sources this file, and sets `work`.
+# shellcheck shell=bash disable=SC2154 # scripts/suites/lab/check sources this file, and sets `work`.
 # Five troubles at once, each on a testbed of its own: a leader that stops inside a transaction of PostgreSQL, a cut of a
 # controller's network, a splayd that is silent until it counts as lost, a slow link that one user fills with files, and one with lines.
 # Jobs lose no instance and no line. Each testbed has a network namespace, which needs root.

@@ -1,4 +1,4 @@
-"""What `scripts/pages/check` does in the browser, and what must be seen there."""
+"""What `scripts/suites/pages/check` does in the browser, and what must be seen there."""
 
 import os
 import re

@@ -3,7 +3,7 @@
 The user only ever runs the commands that SPLAY suggests. In the end, the table, files and verdicts must be right, and
 no finished run may have been lost. Each seed has a cluster of its own:
 
-    SPLAY_MISHAP_SEEDS="$(seq 30)" scripts/check-machines mishaps
+    SPLAY_MISHAP_SEEDS="$(seq 30)" scripts/suites/machines/check mishaps
 """
 
 import contextlib
@@ -113,7 +113,7 @@ class Mishaps(unittest.TestCase):
         with ThreadPoolExecutor(CONCURRENT_SEEDS) as pool:
             outcomes = {seed: pool.submit(self.try_seed, int(seed)) for seed in SEEDS}
         for seed, outcome in outcomes.items():
-            with self.subTest(f"SPLAY_MISHAP_SEEDS={seed} scripts/check-machines mishaps"):
+            with self.subTest(f"SPLAY_MISHAP_SEEDS={seed} scripts/suites/machines/check mishaps"):
                 outcome.result()
 
     def try_seed(self, seed: int) -> None:

@@ -1,4 +1,4 @@
-"""What `scripts/pages/check` does with the pages of simulated runs: these need no controller."""
+"""What `scripts/suites/pages/check` does with the pages of simulated runs: these need no controller."""
 
 import itertools
 import json

@@ -6,7 +6,7 @@
 # The part runs in a subshell, which has a controller, users and a `work` folder of its own.
 
 play_bounds() (
-  work=$work/bounds parts=$root/scripts/lab/bounds
+  work=$work/bounds parts=$root/scripts/suites/lab/bounds
   mkdir -p "$work"/{data,one}
   cd "$work" || exit
   cp "$parts"/*.lua "$parts"/*.toml .
@@ -20,7 +20,7 @@ play_bounds() (
 
   while read -r -u 3 row; do
     try=try_${row//[^a-zA-Z]/_}
-    declare -F "$try" >/dev/null || fail "nothing tries the bound of \"$row\": write $try in scripts/lab/bounds"
+    declare -F "$try" >/dev/null || fail "nothing tries the bound of \"$row\": write $try in scripts/suites/lab/bounds"
     [ -z "${SPLAY_LAB_ROWS:-}" ] || [[ $row =~ $SPLAY_LAB_ROWS ]] || continue
     val_submits
     "$try"
