@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# shellcheck disable=SC2030,SC2031,SC2034,SC2154,SC2317,SC2329 # The subshell calls all functions, with the variables of check-lab.
-# A part of check-lab: the user mal tries each row of the list of bounds in docs/operating/upkeep.md, on a testbed with small
+# shellcheck disable=SC2030,SC2031,SC2034,SC2154,SC2317,SC2329 # The subshell calls all functions, with the variables of the lab's check.
+# A part of the lab's check: the user mal tries each row of the list of bounds in docs/operating/upkeep.md, on a testbed with small
 # limits. Meanwhile the jobs of the user val all finish, with their lines and results.
 # The row "submitted files (...)" is tried by `try_submitted_files` in the folder `bounds`. A row without its function fails.
 # The part runs in a subshell, which has a controller, users and a `work` folder of its own.

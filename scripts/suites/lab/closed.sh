@@ -46,7 +46,7 @@ closed_attack() { # public job, private job
   admin job "$2" --json | jq -e '.running == 2' >/dev/null || fail "ann's job was over before bob's attempts"
 }
 
-# Starts a process that check-lab ends after a failure.
+# Starts a process that the lab ends after a failure.
 closed_start() { # name, command
   "${@:2}" >"$work/closed-$1.log" 2>&1 &
   splayd_pid[closed-$1]=$!

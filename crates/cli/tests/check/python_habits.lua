@@ -1,4 +1,4 @@
--- One example of each mistake that runs without an error. ../mistakes/silent.txt has many more.
+-- One example of each mistake that runs without an error. ../help/hints/silent.txt has many more.
 require "splay.base"
 local names, voted, state = { "ann", "bob" }, { ann = true }, { term = 1 }
 

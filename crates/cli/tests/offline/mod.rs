@@ -6,7 +6,7 @@ use std::ops::Range;
 use splay_model::seed::SplitMix64;
 
 use crate::support::{Outcome, Workspace};
-use crate::testbed_reports::{fields, submit};
+use crate::testbed::reports::{fields, submit};
 
 const GREETER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/offline/greeter.lua");
 

@@ -1,0 +1,4 @@
+//! Tests `splay new` and `splay test`.
+
+mod new;
+mod test;

@@ -1,0 +1,4 @@
+//! Tests the scripts that build and check this repository.
+
+mod check_steps;
+mod stray_files;

@@ -1,0 +1,7 @@
+//! Tests the commands of the services.
+
+mod etcd;
+mod nbd;
+mod objstore;
+mod signals;
+mod traffic;
