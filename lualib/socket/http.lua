@@ -11,7 +11,7 @@
 local socket = require "socket"
 local url = require "socket.url"
 local ltn12 = require "ltn12"
-local connection = require "socket.http_connection"
+local connection = require "socket.http.connection"
 
 ---@class socket.http
 ---@field PROXY string? the URL of a proxy to use for all requests

@@ -332,7 +332,7 @@ end)
 ---@param message socket.smtp.Message
 ---@return ltn12.Source
 function M.message(message)
-  return require("socket.smtp_message").source(message, message.zone or M.ZONE, canonic)
+  return require("socket.smtp.message").source(message, message.zone or M.ZONE, canonic)
 end
 
 return M

@@ -87,7 +87,7 @@ end
 
 -- The wrapped object already sends and receives blocks.
 local function class()
-  local wrap, is_wrapped = require("splay.wrapped").class("#BENC", {
+  local wrap, is_wrapped = require("splay.socket.wrapped").class("#BENC", {
     send = function(self, data) return self.super:send(core.encode(data)) end,
     receive = function(self, max_length)
       local bytes, err = self.super:receive(max_length)

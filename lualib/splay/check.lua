@@ -20,7 +20,7 @@ local now = require("splay.misc_core").now
 local always, eventually, over = {}, {}, {}
 local met = {} -- the names of `eventually` that this instance has met at least once
 local histories = {}
-local global -- `splay.check_global`, once the program needs it
+local global -- `splay.check.global`, once the program needs it
 
 -- Reports a name once. A hunt can excuse a missed deadline, so a later one is reported again.
 local function violate(kind, name, reason, within)
@@ -104,7 +104,7 @@ end
 
 local function globally()
   install()
-  global = global or require "splay.check_global"
+  global = global or require "splay.check.global"
   return global
 end
 

@@ -271,7 +271,7 @@ function M.count_threads()
   return runnable
 end
 
--- The module creates its log object and loads splay.locks at their first use.
+-- The module creates its log object and loads splay.events.locks at their first use.
 return setmetatable(M, {
   __index = function(t, key)
     if key == "l_o" then
@@ -281,7 +281,7 @@ return setmetatable(M, {
     end
     if key == "lock" or key == "semaphore" or key == "synchronize" or key == "new_lock"
       or key == "new_semaphore" then
-      for name, f in pairs(require "splay.locks") do
+      for name, f in pairs(require "splay.events.locks") do
         if rawget(t, name) == nil then rawset(t, name, f) end
       end
       return rawget(t, key)

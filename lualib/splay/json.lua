@@ -69,7 +69,7 @@ function M.receive(socket)
   return value
 end
 
-local wrap = require("splay.wrapped").class("#JSON", {
+local wrap = require("splay.socket.wrapped").class("#JSON", {
   send = function(self, data) return M.send(self.super, data) end,
   receive = function(self) return M.receive(self.super) end,
 })

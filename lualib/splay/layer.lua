@@ -24,7 +24,7 @@ local getmetatable, rawget, tostring, type = getmetatable, rawget, tostring, typ
 local loaded_once = base.common("metatable of splay.layer", function() return {} end)
 if loaded_once[1] then return setmetatable({}, loaded_once[1]) end
 
-local lifetime, parameters = require "splay.layer_lifetime", require "splay.layer_settings"
+local lifetime, parameters = require "splay.layer.lifetime", require "splay.layer.settings"
 local find, set_handler, stop = lifetime.find, lifetime.set_handler, lifetime.methods.stop
 local check_setting, configure = parameters.check, parameters.methods.configure
 
@@ -119,7 +119,7 @@ end
 ---@param p { timeout: number } the protocol's parameters
 ---@param below splay.layer.Timeouts? the underlying layer's timeouts, whose round trips count too
 ---@return splay.layer.Timeouts
-function M.timeouts(p, below) return require "splay.layer_timeouts"(p, below) end
+function M.timeouts(p, below) return require "splay.layer.timeouts"(p, below) end
 
 --- Returns the roster from which a DHT fills its tables for a
 --- [converged start](../setup.md#converged-starts). The result is nil if the node has to join,
@@ -132,7 +132,7 @@ function M.timeouts(p, below) return require "splay.layer_timeouts"(p, below) en
 ---@return splay.setup.Roster? roster the layer's members that start at time 0
 function M.roster(self, bits, salt)
   if not self.p.converged then return nil end
-  return require("splay.layer_converged").roster(self, bits, salt)
+  return require("splay.layer.converged").roster(self, bits, salt)
 end
 
 --- Returns the view with which a gossip protocol starts converged, or nil whenever `layer.roster`
@@ -159,7 +159,7 @@ end
 ---@return splay.partial_view.View?
 function M.converged_view(self, size, capacity, period, gossip)
   if not self.p.converged then return nil end
-  return require("splay.layer_converged").view(self, size, capacity, period, gossip)
+  return require("splay.layer.converged").view(self, size, capacity, period, gossip)
 end
 
 --- A running copy of a protocol. It's an ordinary table, and the protocol adds its public functions
@@ -184,15 +184,15 @@ end
 local Layer = {}
 
 local parts = {
-  lifetime, parameters, require "splay.layer_peers", require "splay.layer_transports",
-  require "splay.layer_warnings",
+  lifetime, parameters, require "splay.layer.peers", require "splay.layer.transports",
+  require "splay.layer.warnings",
 }
 for _, part in ipairs(parts) do
   for name, method in pairs(part.methods) do Layer[name] = method end
 end
 
 local shared = base.common("parts of layers", function()
-  local function view(layers) return require "splay.layer_view"(layers) end
+  local function view(layers) return require "splay.layer.view"(layers) end
   return { methods = Layer, metatables = {}, of_array = { __call = view } }
 end)
 
@@ -214,7 +214,7 @@ end
 
 -- An attacker's layer has a metatable of its own.
 local function metatable_of_attacker(protocol, name, plain, setting)
-  local attacks = require "splay.layer_attack"
+  local attacks = require "splay.layer.attack"
   local attack, problem = attacks.read(setting)
   if plain then attack, problem = nil, "the main program's own protocol has no hooks" end
   if not attack then error(("setting `attack` of %s: %s"):format(name, problem), 4) end
@@ -281,7 +281,7 @@ function M.new(protocol, settings, defaults)
     error(("argument `%s`: there is no protocol `%s`; correct the name, or declare the argument "
       .. "with `cli.parameters` before starting a layer"):format(stray, stray_name), 0)
   end
-  if metatable then require("splay.layer_attack").check_kinds(self, metatable.attack) end
+  if metatable then require("splay.layer.attack").check_kinds(self, metatable.attack) end
   own.layers = own.layers or setmetatable({}, shared.of_array)
   own.layers[#own.layers + 1] = self
   return self

@@ -119,7 +119,7 @@ function M.receive_array(socket, number, max_length)
   return blocks
 end
 
-local wrap = require("splay.wrapped").class("#LLENC", {
+local wrap = require("splay.socket.wrapped").class("#LLENC", {
   send = function(self, data) return M.send(self.super, data) end,
   receive = function(self, max_length) return M.receive(self.super, max_length) end,
   receive_array = function(self, number, max_length)

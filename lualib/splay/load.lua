@@ -42,8 +42,8 @@
 --- A workload warms up once per run: an instance that starts it later, or restarts, measures from
 --- the same time as the first one. On a testbed, this holds for the instances of each machine.
 local events, measure = require "splay.events", require "splay.measure"
-local find_problem = require("splay.load_settings").find_problem
-local has_succeeded_with = require("splay.load_settings").has_succeeded
+local find_problem = require("splay.load.settings").find_problem
+local has_succeeded_with = require("splay.load.settings").has_succeeded
 local mark, warn = require("splay.measure_core").mark, require("splay.layer_core").warn
 local count_returns = require("splay.groups_core").returns
 local warm_up_left = require("splay.measure_core").warm_up
@@ -286,7 +286,7 @@ end
 ---@param settings splay.load.keys
 ---@return splay.load.generator
 function M.keys(settings)
-  local keys, problem = require("splay.load_keys").new(settings, "uniform")
+  local keys, problem = require("splay.load.keys").new(settings, "uniform")
   if not keys then error(problem, 2) end
   return keys
 end
@@ -354,7 +354,7 @@ function M.ycsb(settings)
   })
   if not settings.clients == not settings.rate then error("set either `clients` or `rate`", 2) end
   if settings.rate and settings.think then error("`think` needs `clients` instead of `rate`", 2) end
-  local workload, problem = require("splay.load_ycsb").new(settings)
+  local workload, problem = require("splay.load.ycsb").new(settings)
   if not workload then error(problem, 2) end
   if settings.clients then return start_closed(settings, workload.send, workload.choose) end
   local idle, count = {}, 0

@@ -1,2 +1,2 @@
 --- Writes log messages with levels.
-return require "splay.lazy" "splay.log_main"
+return require "splay.boot.lazy" "splay.log.loggers"

@@ -186,7 +186,7 @@ end
 function M.reliable()
   local own = base.own()
   if not own.links then
-    local links, reason = require "splay.messages_links"()
+    local links, reason = require "splay.messages.links"()
     own.links = links or error(reason, 2)
   end
   return own.links.public

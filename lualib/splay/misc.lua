@@ -1,6 +1,6 @@
 --- Provides general-purpose helpers for tables, random selection, time and ring arithmetic. The
 --- helpers for numbers, strings, exceptions and calling functions by name live in
---- `splay.misc_more`. That module is loaded on first use, because most instances in a process never
+--- `splay.misc.extras`. That module is loaded on first use, because most instances in a process never
 --- need it.
 local core, lists = require "splay.misc_core", require "splay.lists_core"
 local identity_table = require("splay.base_core").identity_table
@@ -271,11 +271,11 @@ function M.merge(...)
   return merged
 end
 
---- Loads `splay.misc_more` at the first use of a name that is not here.
+--- Loads `splay.misc.extras` at the first use of a name that is not here.
 return setmetatable(M, {
   __index = function(t, key)
     setmetatable(t, nil)
-    for name, f in pairs(require "splay.misc_more") do
+    for name, f in pairs(require "splay.misc.extras") do
       if t[name] == nil then t[name] = f end
     end
     return t[key]

@@ -67,7 +67,7 @@ function M.new(settings)
     call = "exchange_views", c = 8, H = 1, pull = true, tail = true, period = 1, view = {},
     timeout = 0,
   }), Sampling)
-  s.timeouts = require "splay.layer_timeouts"(s)
+  s.timeouts = require "splay.layer.timeouts"(s)
   s.S = s.S or math.max(0, math.floor(s.c / 2) - s.H)
   if s.rejoin then
     local rpc = s.rpc or require "splay.urpc"

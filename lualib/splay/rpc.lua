@@ -3,7 +3,7 @@
 
 ---@class splay.rpc
 ---@field l_o splay.log.Object the module's logger, set to level 3
-local M, core = require "splay.rpc_common"("rpc", { default_timeout = 60 })
+local M, core = require "splay.rpc.calls"("rpc", { default_timeout = 60 })
 
 --- Returns the number of calls made so far.
 ---

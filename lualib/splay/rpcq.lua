@@ -10,7 +10,7 @@
 
 ---@class splay.rpcq
 ---@field l_o splay.log.Object the module's logger, set to level 3
-local M, core = require "splay.rpc_common"("rpcq", {
+local M, core = require "splay.rpc.calls"("rpcq", {
   default_timeout = 60,
   clean_timeout = 60,
   window_size = math.huge,

@@ -29,7 +29,7 @@ end
 ---@return string key the same text for the same members
 local function read_members(given)
   if given == nil then return nil, "" end
-  local layer_members = require "splay.layer_members"
+  local layer_members = require "splay.layer.members"
   local members, problem = layer_members.read(given)
   if problem then error("`members`: " .. problem, 3) end
   return members, layer_members.key_of(members)
@@ -38,7 +38,7 @@ end
 ---@param members splay.layer.members
 ---@return splay.messages.Node[]
 local function first_nodes(members)
-  local layer_members = require "splay.layer_members"
+  local layer_members = require "splay.layer.members"
   return core.first_nodes(layer_members.positions_of(members)) or layer_members.list(members)
 end
 
@@ -71,7 +71,7 @@ function M.run(name, f, members)
   end
   local position, key = own_job().position, nil
   members, key = read_members(members)
-  local function prepare() return require "splay.setup_globals"(), first_nodes(members) end
+  local function prepare() return require "splay.setup.globals"(), first_nodes(members) end
   local ok, part, shared = core.run(name .. "\0" .. key, f, position, prepare)
   if not ok then error(("set-up `%s`: %s"):format(name, part), 2) end
   return part, shared

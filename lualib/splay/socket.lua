@@ -1,2 +1,2 @@
 --- Provides cooperative sockets with the interface of LuaSocket.
-return require "splay.lazy" "splay.socket_main"
+return require "splay.boot.lazy" "splay.socket.api"

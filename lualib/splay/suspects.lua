@@ -7,7 +7,7 @@
 --- local suspect = suspects.watch(rpc, 1, function(node) view[#view + 1] = node end)
 --- suspect(job.nodes[2])
 --- ```
-local events, new_list = require "splay.events", require "splay.suspects_list"
+local events, new_list = require "splay.events", require "splay.suspects.list"
 
 local M = {}
 

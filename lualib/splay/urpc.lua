@@ -17,7 +17,7 @@
 
 ---@class splay.urpc
 ---@field l_o splay.log.Object the module's logger, set to level 3
-local M, core = require "splay.rpc_common"("urpc", {
+local M, core = require "splay.rpc.calls"("urpc", {
   default_timeout = 40,
   retry_number = 2,
   cleaning_after = 120,

@@ -418,7 +418,7 @@ fn build_traffic(
 /// Compiles the libraries that nearly every program uses, once per process. Otherwise the first
 /// instances would do it between their start and their first line.
 fn compile_libraries() -> io::Result<()> {
-    const PROGRAM: &[u8] = b"require 'splay.base' require 'splay.log_main' require 'splay.socket_main'";
+    const PROGRAM: &[u8] = b"require 'splay.base' require 'splay.log.loggers' require 'splay.socket.api'";
     let program = Program::from_source("warm-up", PROGRAM, None).map_err(io::Error::other)?;
     let mut worker = Worker::new(Box::new(RealDriver::new()?), WorkerConfig { slice: None }, Box::new(drop));
     let config = InstanceConfig {

@@ -396,7 +396,7 @@ print(type(events.run), type(rpc.call), rpc == require(RPC), math.random(1000000
     for (id, [base, rpc]) in ["j1", "j2"].into_iter().zip(names) {
         let mut source = PROGRAM.replace("BASE", base).replace("RPC", rpc);
         // Modules that programs may not load are not loaded ahead, although the text names them.
-        source.push_str("if false then require 'splay.sandbox' require 'splay.virtual' end\n");
+        source.push_str("if false then require 'splay.boot.sandbox' require 'splay.boot.virtual' end\n");
         controller.start(&mut session, &job(id, 1, &source), &source, Duration::ZERO).await;
         controller.done(&mut session, id).await;
     }

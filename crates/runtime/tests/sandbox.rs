@@ -180,7 +180,7 @@ fn protocol_modules_work_within_limits() {
           assert(type(require(name)) == "table", name)
         end
         local http, ssl = require "socket.http", require "ssl"
-        print(require "socket.http_connection")
+        print(require "socket.http.connection")
         print(ssl.newcontext { cafile = "/etc/ssl/certs/ca-certificates.crt" } == nil)
         print(ssl.newcontext { cafile = "../secret.lua" } == nil)
         print(type((assert(ssl.newcontext {}))))
@@ -196,7 +196,7 @@ fn protocol_modules_work_within_limits() {
           events.exit()
         end)
     "#]);
-    let expected = ["1 [splay.sandbox] W: Require of socket.http_connection refused", "1 nil\tnot permitted"];
+    let expected = ["1 [splay.sandbox] W: Require of socket.http.connection refused", "1 nil\tnot permitted"];
     assert_eq!(lines[..2], expected, "{lines:#?}");
     assert_eq!(lines[2..5], ["1 true", "1 true", "1 table"], "{lines:#?}");
     assert!(lines[5].starts_with("1 hello\t200\t"), "{lines:#?}");
@@ -300,7 +300,7 @@ fn no_permitted_library_is_a_function() {
            end
            if kind == 'table' and name:find('_core$') then print('WRONG', name) end
          end
-         print(type(require 'splay.log'.new), require 'splay.lazy')",
+         print(type(require 'splay.log'.new), require 'splay.boot.lazy')",
         names.join(" ")
     );
     let lines = Stage::new().run(&[&program]);

@@ -125,7 +125,7 @@ fn libraries_keep_their_names_when_the_folder_is_called_splay() {
     workspace.write("splay/app.lua", "print(pcall(require, 'broken'))");
     workspace.write("splay/broken.lua", "x = = 1");
     let outcome = splay_in(&workspace, "", &["sim", "splay/app.lua"]).ended(0);
-    assert!(outcome.lines()[0].starts_with("false\tsplay/loading.lua:"), "{outcome:#?}");
+    assert!(outcome.lines()[0].starts_with("false\tsplay/boot/loading.lua:"), "{outcome:#?}");
 }
 
 #[test]

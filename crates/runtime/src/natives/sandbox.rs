@@ -1,5 +1,5 @@
 //! The native part of the sandbox: the program's own modules, its native libraries, its files.
-//! `splay.sandbox` (Lua) trims the globals, and [`super::socket`] has the limits of sockets.
+//! `splay.boot.sandbox` (Lua) trims the globals, and [`super::socket`] has the limits of sockets.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! `splay.shared_state_core`: native part of `splay.shared_state`, which keeps the instances of one Lua state
+//! `splay.shared_state_core`: native part of `splay.boot.shared_state`, which keeps the instances of one Lua state
 //! apart.
 
 use super::function_table;

@@ -180,25 +180,25 @@ impl Instance {
         }
         // Before the other libraries, which keep the standard functions that they find.
         if cx.has_partial_job() {
-            libraries::run_library(stack, "splay.partial_job")?;
+            libraries::run_library(stack, "splay.boot.partial_job")?;
             super::partial_job::declare_next_wrapper(stack);
         }
         if cx.member.is_some() {
-            libraries::run_library(stack, "splay.shared_state")?;
+            libraries::run_library(stack, "splay.boot.shared_state")?;
         }
         if cx.driver().is_virtual() {
-            libraries::run_library(stack, "splay.virtual")?;
+            libraries::run_library(stack, "splay.boot.virtual")?;
         }
         if cx.disk().is_some() {
-            libraries::run_library(stack, "splay.simulated_io")?;
+            libraries::run_library(stack, "splay.boot.simulated_io")?;
         }
         // The prelude completes the globals in Lua.
-        libraries::run_library(stack, "splay.prelude")?;
+        libraries::run_library(stack, "splay.boot.prelude")?;
         if cx.member.is_some() {
-            libraries::run_library(stack, "splay.shared_loading")?;
+            libraries::run_library(stack, "splay.boot.shared_loading")?;
         }
         if sandboxed {
-            libraries::run_library(stack, "splay.sandbox")?;
+            libraries::run_library(stack, "splay.boot.sandbox")?;
         }
         libraries::share_functions(stack);
         Ok(())

@@ -2,12 +2,12 @@
 //!
 //! A partial table provides `nodes` and `get_live_nodes` through a metatable. Reading [`COMPLETING_KEY`] completes it: it gets
 //! both fields and loses the metatable. Everything that looks at a table without metamethods therefore reads that key first;
-//! `splay.partial_job` does so for Lua's own functions.
+//! `splay.boot.partial_job` does so for Lua's own functions.
 
 use super::ctx::Ctx;
 use super::raw::stack::Stack;
 
-/// The `__metatable` of a partial table, which `splay.partial_job` knows too.
+/// The `__metatable` of a partial table, which `splay.boot.partial_job` knows too.
 pub(crate) const PARTIAL_JOB: &str = "partial job";
 
 pub(crate) const COMPLETING_KEY: &[u8] = b"(complete)";

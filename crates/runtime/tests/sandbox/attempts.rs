@@ -60,8 +60,8 @@ pub const ATTEMPTS: &[(&str, &str)] = &[
     (
         "parts of libraries",
         r##"
-        refused("splay.prelude", "splay.sandbox", "splay.rpc_common", "splay.lazy", "splay.socket_more",
-          "splay.compat51", "splay.wrapped", "splay.misc_more")
+        refused("splay.boot.prelude", "splay.boot.sandbox", "splay.rpc.calls", "splay.boot.lazy", "splay.socket.helpers",
+          "splay.boot.compat51", "splay.socket.wrapped", "splay.misc.extras")
         print("contained")
     "##,
     ),
@@ -126,7 +126,7 @@ pub const ATTEMPTS: &[(&str, &str)] = &[
         "module() on privileged tables",
         r##"
         for _, name in ipairs { "io", "os", "package", "ffi", "jit.util", "debug", "splay.base_core",
-            "splay.socket_core", "splay.prelude", "_G" } do
+            "splay.socket_core", "splay.boot.prelude", "_G" } do
           local function f() module(name) return getfenv(1) end
           local ok, env = pcall(f)
           if ok then

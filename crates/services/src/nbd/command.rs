@@ -118,10 +118,10 @@ enum TlsMode {
 const DEFAULT_PORT: u16 = 10_809;
 
 /// The server is a Lua library.
-const PROGRAM: &[u8] = b"require(\"splay.nbd_command\").run(arg)";
+const PROGRAM: &[u8] = b"require(\"splay.nbd.command\").run(arg)";
 
 /// Closes the script's handles and ends the program.
-const SHUTDOWN: &str = "require(\"splay.nbd_command\").stop()";
+const SHUTDOWN: &str = "require(\"splay.nbd.command\").stop()";
 
 /// Start of the line by which the library reports that clients can connect.
 const READY_PREFIX: &[u8] = b"\0ready ";
@@ -235,7 +235,7 @@ fn script(words: &[String]) -> (&str, &[String]) {
     (first.strip_prefix("script=").unwrap_or(first), &words[1..])
 }
 
-/// The arguments of `splay.nbd_command`.
+/// The arguments of `splay.nbd.command`.
 fn arguments(args: &NbdArgs, server: &ServerAddress) -> Vec<String> {
     let mut options = Vec::new();
     let flags = [

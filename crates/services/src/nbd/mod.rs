@@ -31,16 +31,16 @@ pub const SERVICE: Service = Service {
 };
 
 const PARTS: &[Part] = &[
-    Part::methods("splay.nbd_client", &["splay.nbd"]),
-    Part::hidden("splay.nbd_command"),
-    Part::hidden("splay.nbd_connection"),
-    Part::hidden("splay.nbd_extras"),
-    Part::hidden("splay.nbd_library"),
-    Part::hidden("splay.nbd_lua53"),
-    Part::hidden("splay.nbd_luajit"),
-    Part::hidden("splay.nbd_memory"),
-    Part::hidden("splay.nbd_operators"),
-    Part::hidden("splay.nbd_outline"),
-    Part::hidden("splay.nbd_script"),
-    Part::hidden("splay.nbd_striped"),
+    Part::methods("splay.nbd.client", &["splay.nbd"]),
+    Part::hidden("splay.nbd.command"),
+    Part::hidden("splay.nbd.connection"),
+    Part::hidden("splay.nbd.extras"),
+    Part::hidden("splay.nbd.library"),
+    Part::hidden("splay.nbd.lua53"),
+    Part::hidden("splay.nbd.luajit"),
+    Part::hidden("splay.nbd.memory"),
+    Part::hidden("splay.nbd.operators"),
+    Part::hidden("splay.nbd.outline"),
+    Part::hidden("splay.nbd.script"),
+    Part::hidden("splay.nbd.striped"),
 ];

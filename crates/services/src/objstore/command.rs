@@ -200,7 +200,7 @@ events.run(function()
     port = { ip = host, port = tonumber(port) }, secret = secret ~= "" and secret or nil,
   }
   if tls ~= "" then
-    service.tls = require("splay.certificates").of_server(tls, verify == "verify")
+    service.tls = require("splay.socket.certificates").of_server(tls, verify == "verify")
   else
     require("splay.rpc").offer("object_store")
   end
@@ -223,7 +223,7 @@ events.run(function()
   local node = { ip = host, port = tonumber(port) }
   local connection = { timeout = tonumber(seconds), secret = secret ~= "" and secret or nil }
   if tls ~= "" then
-    connection.tls = require("splay.certificates").of_client(tls)
+    connection.tls = require("splay.socket.certificates").of_client(tls)
     connection.tls.server_name = name
   end
   local function exec()

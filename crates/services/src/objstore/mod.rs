@@ -40,7 +40,7 @@ pub const SERVICE: Service = Service {
 };
 
 const PARTS: &[Part] = &[
-    Part::methods("splay.objstore_replica", &["splay.objstore"]),
-    Part::hidden("splay.objstore_access"),
-    Part::hidden("splay.objstore_tls"),
+    Part::methods("splay.objstore.replica", &["splay.objstore"]),
+    Part::hidden("splay.objstore.access"),
+    Part::hidden("splay.objstore.tls"),
 ];

@@ -1,5 +1,5 @@
 //! The native part of `splay.traffic`: runs tests in workers of their own, beside the scheduler, within the
-//! job's limits. Tests over SPLAY's own sockets are Lua (`splay.traffic_flows`).
+//! job's limits. Tests over SPLAY's own sockets are Lua (`splay.traffic.flows`).
 
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;

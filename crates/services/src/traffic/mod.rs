@@ -24,7 +24,7 @@ pub const SERVICE: Service = Service {
     scripts: Some(Scripts { has_global: is_hook, globals: command::script_globals }),
 };
 
-const PARTS: &[Part] = &[Part::hidden("splay.traffic_flows")];
+const PARTS: &[Part] = &[Part::hidden("splay.traffic.flows")];
 
 /// Whether a script registers hooks with this function, such as `client_close`.
 fn is_hook(name: &str) -> bool {

@@ -1,7 +1,7 @@
 -- Tests the client of splay.nbd with servers that behave unlike that of the library.
 require "splay.base"
 local nbd = require "splay.nbd"
-local pack = require("splay.nbd_library").globals().string
+local pack = require("splay.nbd.library").globals().string
 local test = require "splay.test"
 local describe, it, expect = test.describe, test.it, test.expect
 

@@ -103,7 +103,7 @@ events.run(function()
   methods("splay.graph", "Graph:", require("splay.graph").new({}))
   local layer = misc.merge(getmetatable(require("splay.layer").new("walk")).__index, {})
   -- A layer hands some of these out on demand, so `pairs` doesn't see them.
-  for name, method in pairs(require("splay.layer_peers").methods) do layer[name] = method end
+  for name, method in pairs(require("splay.layer.peers").methods) do layer[name] = method end
   layer.send, layer.multicast = nil, nil -- they are fields
   methods("splay.layer", "Layer:", layer)
   methods("splay.partial_view", "View:", require("splay.partial_view").new(1))

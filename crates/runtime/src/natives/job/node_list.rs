@@ -6,7 +6,7 @@
 //! `#` or `misc.random_pick`. Any other use completes the table, until the runtime [releases](release) it again.
 //!
 //! Lists are filled lazily in shared states, in compact instances, and above 256 nodes. `pairs`, `rawget` and
-//! `setmetatable` ignore metamethods too, so `lualib/splay/partial_job.lua` wraps them.
+//! `setmetatable` ignore metamethods too, so `lualib/splay/boot/partial_job.lua` wraps them.
 
 mod release;
 

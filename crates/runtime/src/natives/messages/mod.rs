@@ -1,5 +1,5 @@
 //! `splay.messages_core`: one-way messages in datagrams, periodic functions, and the native parts of reliable links.
-//! `splay.messages_links` has their queues.
+//! `splay.messages.links` has their queues.
 
 mod frames;
 mod mailbox;

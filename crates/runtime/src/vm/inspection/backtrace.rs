@@ -22,7 +22,7 @@ use crate::vm::raw::stack::{Stack, State};
 use crate::vm::sharing::shared::SharedInstance;
 
 /// The prelude carries requests through nested coroutines. Its frames are left out.
-const PRELUDE: &str = "splay/prelude.lua";
+const PRELUDE: &str = "splay/boot/prelude.lua";
 
 /// The index at which a saved array has the number of its backtrace. The variables follow.
 const BACKTRACE_INDEX: c_int = 0;

@@ -32,7 +32,7 @@ const FRAME: &[u8] = b"local chunk, show = ... return function() return show(chu
 const FRAME_NAME: &CStr = c"=[prompt frame]";
 
 /// The prelude carries requests through nested coroutines. Its lines are removed from tracebacks.
-const PRELUDE: &str = "\tsplay/prelude.lua:";
+const PRELUDE: &str = "\tsplay/boot/prelude.lua:";
 
 /// Further values are counted but not shown.
 const MAX_VALUES: i32 = 100;
@@ -346,7 +346,7 @@ mod tests {
     #[test]
     fn internals_are_not_in_tracebacks() {
         let whole = "prompt:1: bad\nstack traceback:\n\t[C]: in function 'error'\n\tprompt:1: in function 'chunk'\n\
-                     \tsplay/prelude.lua:28: in function 'carry'\n\t[prompt frame]:1: in function <[prompt frame]:1>";
+                     \tsplay/boot/prelude.lua:28: in function 'carry'\n\t[prompt frame]:1: in function <[prompt frame]:1>";
         let kept =
             "prompt:1: bad\nstack traceback:\n\t[C]: in function 'error'\n\tprompt:1: in function 'chunk'";
         assert_eq!(without_frame(whole), kept);

@@ -116,7 +116,7 @@ fn add_system_folders(stack: Stack) {
 }
 
 /// Puts our searchers in `package.loaders` (after `preload`) and the app's folder first in both search paths. In
-/// the sandbox the only searcher is that of embedded libraries, and `splay.sandbox` decides what programs may
+/// the sandbox the only searcher is that of embedded libraries, and `splay.boot.sandbox` decides what programs may
 /// `require`.
 pub(in crate::vm) fn install(cx: &Ctx, stack: Stack, directory: Option<&Path>, sandboxed: bool) {
     store_require(cx, stack);

@@ -1,5 +1,5 @@
 //! Limits the nesting of native functions that call Lua. LuaJIT limits only the Lua stack, so a program that
-//! recurses through `string.gsub` would overflow the stack of its worker. `splay.prelude` counts nested
+//! recurses through `string.gsub` would overflow the stack of its worker. `splay.boot.prelude` counts nested
 //! coroutines.
 
 use std::cell::Cell;

@@ -15,7 +15,7 @@ use crate::vm::raw::native::NativeError;
 use crate::vm::raw::stack::Stack;
 use crate::vm::running::watchdog::{SliceWatch, Watchdog};
 
-/// The field of an instance's own table in which `splay.shared_state` leaves the function that finalises its proxies.
+/// The field of an instance's own table in which `splay.boot.shared_state` leaves the function that finalises its proxies.
 const FINALISE_PROXIES: &CStr = c"finalise_proxies";
 
 pub(in crate::vm) enum LuaState {

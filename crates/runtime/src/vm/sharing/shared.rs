@@ -4,7 +4,7 @@
 //! ([`super::standard_globals`]), and borrows those that its program only reads ([`super::loans`]).
 //!
 //! The instances have the heap, the debug hook, the registry, the types of `ffi` and the metatables of standard files and plain
-//! types in common. `splay.shared_state` warns a program that asks for something that depends on them.
+//! types in common. `splay.boot.shared_state` warns a program that asks for something that depends on them.
 //!
 //! They also share library functions without state ([`super::common_functions`]).
 //!

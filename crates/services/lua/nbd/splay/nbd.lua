@@ -14,7 +14,7 @@ local core = require "splay.nbd_core"
 local events = require "splay.events"
 local socket = require "splay.socket"
 local socket_core = require "splay.socket_core"
-local connection = require "splay.nbd_connection"
+local connection = require "splay.nbd.connection"
 
 local type, tostring, tonumber, setmetatable = type, tostring, tonumber, setmetatable
 local ipairs, pairs, rawset = ipairs, pairs, rawset
@@ -201,7 +201,7 @@ function M.serve(address, plugin, settings)
   end
   local context, tls, reason
   if settings.tls then
-    context, reason = require("splay.certificates").context(settings.tls)
+    context, reason = require("splay.socket.certificates").context(settings.tls)
     if not context then return nil, reason end
     tls = settings.tls.required and "required" or "allowed"
   end
@@ -241,7 +241,7 @@ end
 ---@return splay.nbd.Plugin? plugin nil if the script fails
 ---@return string? reason
 function M.load(path, parameters)
-  local source, reason = require("splay.nbd_script").read(path)
+  local source, reason = require("splay.nbd.script").read(path)
   if not source then return nil, reason end
   return M.loadstring(source, path, parameters)
 end
@@ -267,7 +267,7 @@ end
 ---@return splay.nbd.Plugin? plugin nil if the script fails
 ---@return string? reason
 function M.loadstring(source, name, parameters)
-  return require("splay.nbd_script").load(require "splay.nbd_luajit", source, name, parameters)
+  return require("splay.nbd.script").load(require "splay.nbd.luajit", source, name, parameters)
 end
 
 --- Creates a sparse in-memory disk. Unwritten pages use no memory and read as zeroes.
@@ -276,7 +276,7 @@ end
 ---@param size integer size in bytes
 ---@return splay.nbd.Plugin
 function M.memory(size)
-  return require("splay.nbd_memory").new(size)
+  return require("splay.nbd.memory").new(size)
 end
 
 --- Creates a disk striped across equal-sized extents. The server splits each request at extent
@@ -299,7 +299,7 @@ end
 ---@param keeper splay.nbd.Keeper
 ---@return splay.nbd.Plugin
 function M.striped(size, extent_size, keeper)
-  return require("splay.nbd_striped").new(size, extent_size, keeper)
+  return require("splay.nbd.striped").new(size, extent_size, keeper)
 end
 
 --- Connects to an NBD server, which doesn't have to be a SPLAY server.
@@ -322,7 +322,7 @@ end
 ---@return splay.nbd.Client? client nil if the connection fails
 ---@return string? reason
 function M.connect(host, port, name)
-  return require("splay.nbd_client").connect(host, port, name)
+  return require("splay.nbd.client").connect(host, port, name)
 end
 
 return M

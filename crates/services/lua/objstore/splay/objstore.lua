@@ -619,7 +619,7 @@ end
 ---@param settings splay.objstore.Copies?
 ---@return splay.objstore.Replica
 function M.replica(store, settings)
-  return require("splay.objstore_replica").new(store, settings)
+  return require("splay.objstore.replica").new(store, settings)
 end
 
 -- Over the network ------------------------------------------------------------------------------
@@ -675,9 +675,9 @@ function M.serve(store, service)
     return { ret, output, lines, lines.error }
   end
   if service.secret then
-    functions = require("splay.objstore_access").guard(functions, service.secret)
+    functions = require("splay.objstore.access").guard(functions, service.secret)
   end
-  if service.tls then return require("splay.objstore_tls").serve(functions, service) end
+  if service.tls then return require("splay.objstore.tls").serve(functions, service) end
   _G[service.name or "object_store"] = setmetatable(functions, { __served = true })
   if not service.port then return true end
   local rpc = service.rpc or require "splay.rpc"
@@ -702,7 +702,7 @@ local Remote = {}
 Remote.__index = Remote
 
 local function ask(self, operation, ...)
-  if self.secret then return require("splay.objstore_access").ask(self, operation, ...) end
+  if self.secret then return require("splay.objstore.access").ask(self, operation, ...) end
   local call = { self.name .. "." .. operation, ... }
   local ok, answer = self.rpc.acall(self.node, call, self.timeout)
   if not ok then return nil, answer end
@@ -775,7 +775,7 @@ end
 ---@return splay.objstore.Remote
 function M.connect(node, connection)
   connection = connection or {}
-  local rpc = connection.tls and require("splay.objstore_tls").carrier(connection.tls)
+  local rpc = connection.tls and require("splay.objstore.tls").carrier(connection.tls)
   return setmetatable({
     node = node, rpc = rpc or connection.rpc or require "splay.rpc", timeout = connection.timeout,
     name = connection.name or "object_store", secret = connection.secret,

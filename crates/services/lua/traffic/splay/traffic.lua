@@ -143,7 +143,7 @@ local function carry_out(settings, client)
   if not made then return nil, err end
   if engine ~= "native" or settings.native == false then
     if settings.hooks then return nil, "hooks: there are none over the instance's own sockets" end
-    return require("splay.traffic_flows")[client and "run" or "serve"](made)
+    return require("splay.traffic.flows")[client and "run" or "serve"](made)
   end
   local hooks, marks
   if settings.hooks then

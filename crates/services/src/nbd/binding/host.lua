@@ -1,4 +1,4 @@
--- The Lua 5.3 side of `splay.nbd_lua53`. Only nil, booleans, numbers and strings can cross to
+-- The Lua 5.3 side of `splay.nbd.lua53`. Only nil, booleans, numbers and strings can cross to
 -- LuaJIT, so handles stay here and cross as numbers. The script may replace any global.
 local G, pcall, type, rawget = _G, pcall, type, rawget
 

@@ -1,4 +1,4 @@
-//! Translates an nbdkit script that runs on LuaJIT, wherever LuaJIT would differ from Lua 5.3. `splay.nbd_operators`
+//! Translates an nbdkit script that runs on LuaJIT, wherever LuaJIT would differ from Lua 5.3. `splay.nbd.operators`
 //! provides the table `__op`.
 //!
 //! * `a // b` becomes `__op.idiv(a, b)`, and so do the bitwise operators, `+`, `-` and `*`, under their metamethods' names.
@@ -24,7 +24,7 @@ const CLOSE: &str = "))";
 /// Operators that LuaJIT has, but whose results it may round.
 const ARITHMETIC: [&str; 3] = ["add", "sub", "mul"];
 
-/// Methods of strings and files that `splay.nbd_library` replaces.
+/// Methods of strings and files that `splay.nbd.library` replaces.
 const METHODS: [&[u8]; 10] =
     [b"close", b"find", b"format", b"gmatch", b"gsub", b"match", b"pack", b"packsize", b"unpack", b"write"];
 

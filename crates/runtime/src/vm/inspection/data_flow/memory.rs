@@ -189,7 +189,7 @@ impl Memory {
             let module =
                 String::from_utf8_lossy(file.strip_suffix(b".lua").unwrap_or(file)).replace('/', ".");
             match &module[..] {
-                "splay.check" | "splay.check_global" => Code::Checks,
+                "splay.check" | "splay.check.global" => Code::Checks,
                 "splay.parallel" => Code::Parallel,
                 _ if module.starts_with("splay.") || is_library(module.as_bytes()) => Code::Library,
                 _ => Code::Program,

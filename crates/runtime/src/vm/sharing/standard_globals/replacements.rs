@@ -121,7 +121,7 @@ impl StandardGlobals {
     }
 
     pub(super) fn is_loaded_late(&self, member: &SharedInstance, library: &[u8]) -> bool {
-        let mut base = super::BASE_LIBRARIES.iter().chain(&["splay.base", "splay.lazy"]);
+        let mut base = super::BASE_LIBRARIES.iter().chain(&["splay.base", "splay.boot.lazy"]);
         self.shows_originals() || member.globals.has_base.get() && base.any(|name| name.as_bytes() == library)
     }
 

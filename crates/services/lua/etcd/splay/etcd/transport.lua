@@ -4,7 +4,7 @@ local url = require "socket.url"
 local http = require "socket.http"
 local ltn12 = require "ltn12"
 local cjson = require "cjson"
-local connection = require "socket.http_connection"
+local connection = require "socket.http.connection"
 
 local pairs, pcall, tonumber, tostring, concat = pairs, pcall, tonumber, tostring, table.concat
 
