@@ -1,1 +1,1 @@
-../../../../../lualib/tests/tls_identity.lua
+../../../../lualib/tests/tls_identity.lua
