@@ -1,7 +1,5 @@
---- Provides general-purpose helpers for tables, random selection, time and ring arithmetic. The
---- helpers for numbers, strings, exceptions and calling functions by name live in
---- `splay.misc.extras`. That module is loaded on first use, because most instances in a process never
---- need it.
+--- Provides general-purpose helpers for tables, random selection, time, ring arithmetic, numbers,
+--- strings, exceptions and calling functions by name.
 local core, lists = require "splay.misc_core", require "splay.lists_core"
 local identity_table = require("splay.base_core").identity_table
 

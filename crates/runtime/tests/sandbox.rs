@@ -285,7 +285,7 @@ fn libraries(folder: &std::path::Path, prefix: &str, names: &mut Vec<String>) {
 }
 
 /// A library that is a function could load or open modules for any caller. Such libraries are parts of
-/// others, and belong on the list of internal ones.
+/// others, and belong in their folders.
 #[test]
 fn no_permitted_library_is_a_function() {
     let mut names = Vec::new();

@@ -1,6 +1,7 @@
 --- Implements the connections of `socket.http`. A connection sends requests and receives responses.
 --- Afterwards it is kept for another request or closed. Its methods raise errors, which
 --- `socket.protect` converts to `nil, "reason"`.
+---@methods-of socket.http
 local socket = require "socket"
 local ltn12 = require "ltn12"
 local core = require "splay.http_core"

@@ -143,7 +143,9 @@ local COMPLETED = " crypto json socket socket.core splay.benc splay.bits splay.j
   .. " splay.luasocket splay.out splay.restricted_socket splay.socket_events splay.utils "
 
 local function complete(name, module)
-  if find(COMPLETED, " " .. name .. " ", 1, true) then require "splay.boot.published"(name, module) end
+  if find(COMPLETED, " " .. name .. " ", 1, true) then
+    require "splay.boot.published"(name, module)
+  end
   return module
 end
 

@@ -1,6 +1,6 @@
 --- Files of a simulated instance, which lose data in a crash. Relative names that the program
---- writes can lead to a folder of its own. `splay.boot.simulated_io` loads this file when the program
---- first uses a file.
+--- writes can lead to a folder of its own. `splay.boot.simulated_io` loads this file when the
+--- program first uses a file.
 --
 -- The disk has the buffers of the files. So bytes that the program has not flushed are in no file
 -- when it is killed.

@@ -1,6 +1,6 @@
 --- Connects the files of a simulated instance to its disk. The runtime loads this file once, before
---- the program. Most of the functions are in `splay.boot.simulated_files`, because few instances of a
---- large simulation use files.
+--- the program. Most of the functions are in `splay.boot.simulated_files`, because few instances
+--- of a large simulation use files.
 local require, type, io, os = require, type, io, os
 local open, input, output, lines = io.open, io.input, io.output, io.lines
 local plain_loadfile, plain_dofile = loadfile, dofile

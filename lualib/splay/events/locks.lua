@@ -1,5 +1,6 @@
 --- Locks and semaphores for threads. Programs reach them as `events.lock`, `events.semaphore` and
 --- `events.synchronize`.
+---@functions-of splay.events
 
 local core = require "splay.events_core"
 local identity_table = require("splay.base_core").identity_table

@@ -1,5 +1,6 @@
 --- A layer's life: becoming ready, running timers and threads, and stopping them all. The array
 --- part of a layer holds the functions to call when it stops.
+---@methods-of splay.layer
 
 local base, core = require "splay.base_core", require "splay.layer_core"
 local messages = require "splay.messages_core"

@@ -1,5 +1,6 @@
 --- The methods that tell a layer about other nodes: who its members are, and which peers have
 --- failed. Most protocols only use a few, so their implementations are loaded on first use.
+---@methods-of splay.layer
 
 local base = require "splay.base_core"
 local start_thread = require("splay.layer.lifetime").methods.thread

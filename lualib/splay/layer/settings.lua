@@ -1,5 +1,6 @@
 --- A layer's parameters and callbacks: where their values come from, who else listens to a
 --- callback, and which layer the `over` parameter selects.
+---@methods-of splay.layer
 
 local base, core = require "splay.base_core", require "splay.layer_core"
 local lifetime = require "splay.layer.lifetime"

@@ -1,4 +1,5 @@
 --- The ways to reach other nodes besides datagrams: reliable links and remote calls.
+---@methods-of splay.layer
 
 local base, lifetime = require "splay.base_core", require "splay.layer.lifetime"
 local ignore, on_stop = lifetime.ignore, lifetime.methods.on_stop

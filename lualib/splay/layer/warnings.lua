@@ -1,4 +1,5 @@
 --- Tells the user when a layer runs under conditions that its protocol can't handle.
+---@methods-of splay.layer
 
 local base, core = require "splay.base_core", require "splay.layer_core"
 local after = require("splay.layer.lifetime").methods.after

@@ -6,6 +6,7 @@
 --- l_o:info("test", 5)   --> prints [mylog] N: test    5
 --- l_o:debug("details")  --> false
 --- ```
+---@body-of splay.log
 local select, tostring, concat = select, tostring, table.concat
 local getmetatable, setmetatable = getmetatable, setmetatable
 

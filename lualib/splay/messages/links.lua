@@ -1,6 +1,7 @@
 --- Implements the reliable links of `splay.messages`: a queue for each receiver, and a thread that
 --- writes it to a connection of `splay.messages.connections`. That thread has to wait for the CPU
 --- like any other, so an idle link is written to as soon as the sender waits or finishes.
+---@methods-of splay.messages
 
 local core, listen = require "splay.messages_core", require "splay.messages.connections"
 local events = require "splay.events"

@@ -1,5 +1,6 @@
 --- Implements the less common functions of `splay.misc`: numbers and text, sets, exceptions, calls
 --- by name. Programs reach them through `splay.misc`.
+---@functions-of splay.misc
 local type, tostring, tonumber, pairs, select = type, tostring, tonumber, pairs, select
 local floor = math.floor
 local identity_table = require("splay.base_core").identity_table

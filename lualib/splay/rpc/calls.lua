@@ -1,4 +1,5 @@
 --- Implements the common part of splay.rpc, splay.urpc and splay.rpcq over their native modules.
+---@functions-of splay.rpc splay.urpc splay.rpcq
 
 local error, setmetatable = error, setmetatable
 

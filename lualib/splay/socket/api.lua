@@ -7,6 +7,7 @@
 --- events.thread(function() server:accept():send("hello\n") end)
 --- socket.connect("127.0.0.1", 20000):receive()  --> "hello"
 --- ```
+---@body-of splay.socket
 local core, base = require "splay.socket_core", require "splay.base_core"
 local is_node = base.is_node
 

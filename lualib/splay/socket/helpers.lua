@@ -1,5 +1,6 @@
 --- Implements the less common functions of LuaSocket: exceptions as return values, sources and
 --- sinks. `splay.socket` loads this file at the first use of one of them.
+---@functions-of splay.socket
 local BLOCKSIZE = 2048
 
 local M = {

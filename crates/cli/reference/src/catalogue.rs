@@ -1,7 +1,7 @@
 //! The documentation of all embedded libraries by module. Several sources may form a module.
 //! [`crate::annotations`] parses them.
 
-use splay_runtime::registry::{annotations, part, parts, sources};
+use splay_runtime::registry::{annotations, is_part, sources};
 
 use crate::annotations::{Entry, Module, parse};
 
@@ -44,7 +44,7 @@ pub fn select(is_wanted: &dyn Fn(&str) -> bool) -> Vec<Named> {
     let read = |source: &[u8]| parse(&String::from_utf8_lossy(source));
     let mut modules: Vec<Named> = sources()
         .iter()
-        .filter(|(name, _)| is_wanted(name) && part(name).is_none())
+        .filter(|(name, _)| is_wanted(name) && !is_part(name))
         .map(|(name, source)| (*name, read(source)))
         .collect();
     modules.extend(is_wanted(GLOBALS).then(|| (GLOBALS, Module::default())));
@@ -61,28 +61,49 @@ pub fn select(is_wanted: &dyn Fn(&str) -> bool) -> Vec<Named> {
             module.about = part.about;
         }
     };
-    for part in parts() {
-        let (_, source) = sources().iter().find(|(name, _)| *name == part.name).expect("parts are sources");
-        for (position, module) in
-            part.documented_in.iter().enumerate().filter(|(_, module)| is_wanted(module))
-        {
+    for (_, source) in sources().iter().filter(|(name, _)| is_part(name)) {
+        let Some((share, libraries)) = contribution(source) else { continue };
+        for (position, module) in libraries.iter().enumerate().filter(|(_, module)| is_wanted(module)) {
             let mut parsed = read(source);
-            if part.methods_only {
+            if share == Share::Methods {
                 parsed.entries.retain(|entry| entry.class().is_some());
             }
             if position > 0 {
                 // Types belong to one module; examples to the module that they show.
                 parsed.types.clear();
-                rename(&mut parsed.entries, variable(part.documented_in[0]), variable(module));
+                rename(&mut parsed.entries, variable(libraries[0]), variable(module));
             }
-            let main = part.name.strip_suffix("_main") == Some(module);
-            add(module, parsed, main);
+            add(module, parsed, share == Share::Body);
         }
     }
     for (file, module) in NATIVE.iter().filter(|(_, module)| is_wanted(module)) {
         add(module, parse(annotations(file)), *module == GLOBALS);
     }
     modules
+}
+
+/// What a private part adds to the documentation of its libraries.
+#[derive(Clone, Copy, PartialEq)]
+enum Share {
+    Methods,
+    Functions,
+    /// The functions and the description, because the library's own file only loads the part.
+    Body,
+}
+
+/// Reads the annotation in a part's opening comment, such as `---@methods-of splay.layer`. Without one, programs never see the part.
+fn contribution(source: &[u8]) -> Option<(Share, Vec<&str>)> {
+    let text = str::from_utf8(source).expect("the libraries are UTF-8");
+    text.lines().take_while(|line| line.starts_with("---")).find_map(|line| {
+        let mut words = line.split(' ');
+        let share = match words.next()? {
+            "---@methods-of" => Share::Methods,
+            "---@functions-of" => Share::Functions,
+            "---@body-of" => Share::Body,
+            _ => return None,
+        };
+        Some((share, words.collect()))
+    })
 }
 
 /// Renames the variable of the module in the examples.
@@ -129,6 +150,11 @@ mod tests {
         let names: Vec<&str> = sources().iter().map(|(name, _)| *name).collect();
         for name in SHARED_TABLES.iter().flat_map(|(module, other)| [module, other]) {
             assert!(names.contains(name), "{name}");
+        }
+        for (part, source) in sources() {
+            for library in contribution(source).into_iter().flat_map(|(_, libraries)| libraries) {
+                assert!(is_part(part) && names.contains(&library), "{part}: {library}");
+            }
         }
     }
 

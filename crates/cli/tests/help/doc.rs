@@ -16,7 +16,7 @@ fn modules_are_listed_with_what_they_are_for() {
         assert!(line.split_whitespace().count() > 2, "{line}");
     }
     assert!(out.starts_with("Core modules:\n  splay.base "), "{out}");
-    for internal in ["rpc_common", "prelude", "misc_more"] {
+    for internal in ["rpc.calls", "prelude", "misc.extras"] {
         assert!(!out.contains(internal), "{internal} in {out}");
     }
 }

@@ -5,7 +5,7 @@ mod command;
 pub mod job_store;
 
 use clap::Args;
-use splay_runtime::registry::{Extension, Part};
+use splay_runtime::registry::Extension;
 
 use crate::{Service, ServiceCommand, parsed};
 
@@ -13,7 +13,7 @@ pub const SERVICE: Service = Service {
     libraries: Extension {
         modules: &[binding::MODULE],
         sources: include!(concat!(env!("OUT_DIR"), "/etcd.rs")),
-        parts: PARTS,
+        nested_libraries: &["splay.etcd.patterns"],
     },
     command: ServiceCommand {
         name: "etcd",
@@ -22,14 +22,3 @@ pub const SERVICE: Service = Service {
     },
     scripts: None,
 };
-
-const PARTS: &[Part] = &[
-    Part::methods("splay.etcd.admin", &["splay.etcd"]),
-    Part::methods("splay.etcd.server", &["splay.etcd"]),
-    Part::methods("splay.etcd.registry", &["splay.etcd.patterns"]),
-    Part::hidden("splay.etcd.barrier"),
-    Part::hidden("splay.etcd.cluster"),
-    Part::hidden("splay.etcd.entry"),
-    Part::hidden("splay.etcd.lease"),
-    Part::hidden("splay.etcd.transport"),
-];

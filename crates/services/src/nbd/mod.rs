@@ -12,7 +12,7 @@ pub mod protocol;
 mod translate;
 
 use clap::Args;
-use splay_runtime::registry::{Extension, Part};
+use splay_runtime::registry::Extension;
 
 use crate::{Service, ServiceCommand, parsed};
 
@@ -20,7 +20,7 @@ pub const SERVICE: Service = Service {
     libraries: Extension {
         modules: &[binding::MODULE],
         sources: include!(concat!(env!("OUT_DIR"), "/nbd.rs")),
-        parts: PARTS,
+        nested_libraries: &[],
     },
     command: ServiceCommand {
         name: "nbd",
@@ -29,18 +29,3 @@ pub const SERVICE: Service = Service {
     },
     scripts: None,
 };
-
-const PARTS: &[Part] = &[
-    Part::methods("splay.nbd.client", &["splay.nbd"]),
-    Part::hidden("splay.nbd.command"),
-    Part::hidden("splay.nbd.connection"),
-    Part::hidden("splay.nbd.extras"),
-    Part::hidden("splay.nbd.library"),
-    Part::hidden("splay.nbd.lua53"),
-    Part::hidden("splay.nbd.luajit"),
-    Part::hidden("splay.nbd.memory"),
-    Part::hidden("splay.nbd.operators"),
-    Part::hidden("splay.nbd.outline"),
-    Part::hidden("splay.nbd.script"),
-    Part::hidden("splay.nbd.striped"),
-];

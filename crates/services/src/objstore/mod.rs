@@ -17,7 +17,7 @@ mod command;
 pub mod objects;
 
 use clap::Args;
-use splay_runtime::registry::{Extension, Part};
+use splay_runtime::registry::Extension;
 
 use crate::{Scripts, Service, ServiceCommand, parsed};
 
@@ -25,7 +25,7 @@ pub const SERVICE: Service = Service {
     libraries: Extension {
         modules: &[binding::MODULE],
         sources: include!(concat!(env!("OUT_DIR"), "/objstore.rs")),
-        parts: PARTS,
+        nested_libraries: &[],
     },
     command: ServiceCommand {
         name: "objstore",
@@ -38,9 +38,3 @@ pub const SERVICE: Service = Service {
         globals: binding::class_globals,
     }),
 };
-
-const PARTS: &[Part] = &[
-    Part::methods("splay.objstore.replica", &["splay.objstore"]),
-    Part::hidden("splay.objstore.access"),
-    Part::hidden("splay.objstore.tls"),
-];

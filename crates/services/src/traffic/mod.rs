@@ -5,7 +5,7 @@ mod command;
 pub mod engine;
 
 use clap::Args;
-use splay_runtime::registry::{Extension, Part};
+use splay_runtime::registry::Extension;
 
 use self::engine::hooks::Hook;
 use crate::{Scripts, Service, ServiceCommand, parsed};
@@ -14,7 +14,7 @@ pub const SERVICE: Service = Service {
     libraries: Extension {
         modules: &[binding::MODULE],
         sources: include!(concat!(env!("OUT_DIR"), "/traffic.rs")),
-        parts: PARTS,
+        nested_libraries: &[],
     },
     command: ServiceCommand {
         name: "traffic",
@@ -23,8 +23,6 @@ pub const SERVICE: Service = Service {
     },
     scripts: Some(Scripts { has_global: is_hook, globals: command::script_globals }),
 };
-
-const PARTS: &[Part] = &[Part::hidden("splay.traffic.flows")];
 
 /// Whether a script registers hooks with this function, such as `client_close`.
 fn is_hook(name: &str) -> bool {

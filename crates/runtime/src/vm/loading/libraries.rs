@@ -17,7 +17,7 @@ use super::own_modules::{BUILTIN_PREFIX, ask_for_builtin, is_replaced};
 use crate::BUILTINS;
 use crate::host::InstanceMode;
 use crate::native;
-use crate::registry::{native_modules, part, sources};
+use crate::registry::{is_part, native_modules, sources};
 use crate::vm::ctx::Ctx;
 use crate::vm::raw::native::{NativeError, Return};
 use crate::vm::raw::stack::{LuaType, Stack, State};
@@ -125,7 +125,7 @@ pub(crate) fn is_library(name: &[u8]) -> bool {
 
 /// Whether programs may require an embedded library. `sandboxed` programs get fewer.
 pub(crate) fn is_offered(name: &str, sandboxed: bool) -> bool {
-    part(name).is_none() && !(sandboxed && OUTSIDE_SANDBOX.contains(&name))
+    !is_part(name) && !(sandboxed && OUTSIDE_SANDBOX.contains(&name))
 }
 
 /// Suggests a library for a name that no library has: one with a similar name, or with `splay.` before it.

@@ -24,92 +24,15 @@ pub struct Extension {
     pub modules: &'static [NativeModule],
     /// Lua files.
     pub sources: &'static [Source],
-    /// Those of the Lua files that are no libraries of their own.
-    pub parts: &'static [Part],
+    /// Libraries that are public, although their names look like those of [parts](is_part).
+    pub nested_libraries: &'static [&'static str],
 }
-
-/// A Lua file that is no library of its own: programs use it through others.
-#[derive(Debug, Clone, Copy)]
-pub struct Part {
-    pub name: &'static str,
-    /// Libraries whose documentation has its functions.
-    pub documented_in: &'static [&'static str],
-    /// Only its methods are public.
-    pub methods_only: bool,
-}
-
-impl Part {
-    /// A part that programs never see.
-    pub const fn hidden(name: &'static str) -> Part {
-        Part { name, documented_in: &[], methods_only: false }
-    }
-
-    /// A part whose functions are those of other libraries.
-    pub const fn functions(name: &'static str, libraries: &'static [&'static str]) -> Part {
-        Part { documented_in: libraries, ..Part::hidden(name) }
-    }
-
-    /// A part with the methods of objects that other libraries return.
-    pub const fn methods(name: &'static str, libraries: &'static [&'static str]) -> Part {
-        Part { methods_only: true, ..Part::functions(name, libraries) }
-    }
-}
-
-/// Parts of the runtime's libraries, and files that the runtime itself loads.
-const PARTS: &[Part] = &[
-    Part::functions("splay.rpc.calls", &["splay.rpc", "splay.urpc", "splay.rpcq"]),
-    Part::methods("splay.messages.links", &["splay.messages"]),
-    Part::hidden("splay.messages.connections"),
-    Part::hidden("splay.check.agreement"),
-    Part::hidden("splay.check.global"),
-    Part::hidden("splay.check.updates"),
-    Part::methods("splay.layer.lifetime", &["splay.layer"]),
-    Part::methods("splay.layer.settings", &["splay.layer"]),
-    Part::methods("splay.layer.transports", &["splay.layer"]),
-    Part::methods("splay.layer.peers", &["splay.layer"]),
-    Part::methods("splay.layer.warnings", &["splay.layer"]),
-    Part::hidden("splay.layer.attack"),
-    Part::hidden("splay.layer.calls"),
-    Part::hidden("splay.layer.converged"),
-    Part::hidden("splay.layer.members"),
-    Part::hidden("splay.layer.monitor"),
-    Part::hidden("splay.layer.suspects"),
-    Part::hidden("splay.layer.timeouts"),
-    Part::hidden("splay.layer.view"),
-    Part::hidden("splay.load.keys"),
-    Part::hidden("splay.load.settings"),
-    Part::hidden("splay.load.ycsb"),
-    Part::hidden("splay.setup.globals"),
-    Part::hidden("splay.suspects.list"),
-    Part::functions("splay.misc.extras", &["splay.misc"]),
-    Part::functions("splay.events.locks", &["splay.events"]),
-    Part::functions("splay.log.loggers", &["splay.log"]),
-    Part::functions("splay.socket.api", &["splay.socket"]),
-    Part::functions("splay.socket.helpers", &["splay.socket"]),
-    Part::methods("socket.http.connection", &["socket.http"]),
-    Part::hidden("socket.smtp.message"),
-    Part::hidden("splay.socket.certificates"),
-    Part::hidden("splay.boot.compat51"),
-    // It loads any module for any caller.
-    Part::hidden("splay.boot.lazy"),
-    Part::hidden("splay.boot.loading"),
-    Part::hidden("splay.boot.partial_job"),
-    Part::hidden("splay.boot.prelude"),
-    Part::hidden("splay.boot.published"),
-    Part::hidden("splay.boot.sandbox"),
-    Part::hidden("splay.boot.shared_loading"),
-    Part::hidden("splay.boot.shared_state"),
-    Part::hidden("splay.boot.simulated_files"),
-    Part::hidden("splay.boot.simulated_io"),
-    Part::hidden("splay.boot.virtual"),
-    Part::hidden("splay.socket.wrapped"),
-];
 
 struct Registry {
     modules: Vec<&'static NativeModule>,
     /// In the order of their names.
     sources: Vec<Source>,
-    parts: Vec<&'static Part>,
+    nested_libraries: Vec<&'static str>,
 }
 
 static REGISTRY: OnceLock<Registry> = OnceLock::new();
@@ -119,12 +42,12 @@ impl Registry {
         let mut registry = Registry {
             modules: BUILTINS.modules.iter().collect(),
             sources: SPLAY_LUALIB_SOURCES.to_vec(),
-            parts: PARTS.iter().collect(),
+            nested_libraries: Vec::new(),
         };
         for extension in extensions {
             registry.modules.extend(extension.modules);
             registry.sources.extend(extension.sources);
-            registry.parts.extend(extension.parts);
+            registry.nested_libraries.extend(extension.nested_libraries);
         }
         registry.sources.sort_unstable_by_key(|(name, _)| *name);
         registry
@@ -206,25 +129,8 @@ pub fn bundled_file(path: &str) -> Option<&'static [u8]> {
     bundled_files().iter().find(|(file, _)| *file == path).map(|(_, content)| *content)
 }
 
-/// Every Lua file that is no library of its own.
-pub fn parts() -> &'static [&'static Part] {
-    &Registry::get().parts
-}
-
-/// The part of that name; `None`: the file is a library, or there is none.
-pub fn part(name: &str) -> Option<&'static Part> {
-    parts().iter().copied().find(|part| part.name == name)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parts_exist() {
-        let names: Vec<&str> = sources().iter().map(|(name, _)| *name).collect();
-        for name in parts().iter().flat_map(|part| part.documented_in.iter().chain([&part.name])) {
-            assert!(names.contains(name), "{name}");
-        }
-    }
+/// Whether an embedded file is private: a part in the folder of its library, such as `splay.layer.members`, or one of
+/// `splay.boot`, which the runtime loads by itself.
+pub fn is_part(name: &str) -> bool {
+    name.matches('.').count() > 1 && !Registry::get().nested_libraries.contains(&name)
 }

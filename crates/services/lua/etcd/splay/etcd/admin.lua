@@ -1,4 +1,5 @@
 --- Implements the server and cluster administration requests. This file is part of `splay.etcd`.
+---@methods-of splay.etcd
 local url = require "socket.url"
 local cjson = require "cjson"
 

@@ -3,6 +3,7 @@
 --- Each member leases a key with its own name, and sets it again if the lease is lost. Joining and
 --- leaving reuse that key, so a mutex keeps them in order, and a deletion names the key's index in
 --- case the network delays it until after the next join.
+---@methods-of splay.etcd.patterns
 local events = require "splay.events"
 local cjson = require "cjson"
 local core = require "splay.misc_core"

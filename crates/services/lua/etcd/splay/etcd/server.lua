@@ -1,5 +1,6 @@
 --- Implements an embedded server for the etcd v2 API. It speaks HTTP over the instance's sockets,
 --- so it also works in a simulation. This file is part of `splay.etcd`.
+---@methods-of splay.etcd
 local events = require "splay.events"
 local socket = require "socket"
 local core = require "splay.etcd_core"

@@ -1,4 +1,5 @@
 --- Connects to NBD servers. This file is part of `splay.nbd`.
+---@methods-of splay.nbd
 
 local events = require "splay.events"
 local socket = require "splay.socket"

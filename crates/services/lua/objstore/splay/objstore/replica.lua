@@ -1,4 +1,5 @@
 --- Keeps copies of objects on several nodes. This file is part of `splay.objstore`.
+---@methods-of splay.objstore
 local parallel = require "splay.parallel"
 
 local M = {}
