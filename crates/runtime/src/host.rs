@@ -14,7 +14,7 @@ pub use splay_report::checks::{CheckKind, CheckStage, Deadline, word_of};
 pub use splay_report::sample_line::SampleLine;
 pub use splay_report::{
     CallStep, CheckReport, CoverageReport, Difference, EndReason, INSTANCE_CONTINUES, InstanceNumber,
-    MessageCounts, NO_FAILURE, OutputStream, ProgramSeed, Report, ResourceUsage, Sample, SentTraffic,
+    MessageCounts, NO_FAILURE, OutputStream, ProgramSeed, Event, EventKind, ResourceUsage, Sample, SentTraffic,
     Session, VERDICT,
 };
 
@@ -28,7 +28,7 @@ pub enum InstanceMode {
     /// `splay lua`: a plain interpreter; `print` and `io` are the process's own, C modules load.
     Interpreter,
     /// `splay run`: like a plain interpreter, but `print`, `io.write`, `io.stdout` and `io.stderr`
-    /// become [`Report::Output`] lines of the instance.
+    /// become [`EventKind::Output`] lines of the instance.
     #[default]
     Hosted,
     /// The manual's sandbox: denied functions, restricted io and sockets.
@@ -221,7 +221,7 @@ pub type EvaluationNumber = u64;
 /// Report of an evaluation (see [`crate::worker::Worker::evaluate`]).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EvaluationReport {
-    /// A line that its thread wrote, without its newline. No [`Report::Output`] repeats it.
+    /// A line that its thread wrote, without its newline. No [`EventKind::Output`] repeats it.
     Output {
         stream: OutputStream,
         /// Any bytes.

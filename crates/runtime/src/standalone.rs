@@ -13,7 +13,7 @@ use splay_drivers::driver::Driver;
 use splay_drivers::real::{RealDriver, Waker};
 
 use crate::host::{
-    CheckReport, CheckStage, EndReason, InstanceConfig, InstanceNumber, OutputStream, Report, WorkerConfig,
+    CheckReport, CheckStage, EndReason, InstanceConfig, InstanceNumber, OutputStream, Event, EventKind, WorkerConfig,
 };
 use crate::signals::{self, STATUS_INTERRUPTED};
 use crate::worker::Worker;
@@ -43,12 +43,12 @@ pub enum ProgramReport {
 
 impl ProgramReport {
     /// Converts a worker's report; `None`: it only matters to runs.
-    pub fn new(report: Report) -> Option<ProgramReport> {
-        match report {
-            Report::Output { stream, line, .. } => Some(ProgramReport::Line { stream, line }),
-            Report::ThreadDied { error, .. } => Some(ProgramReport::ThreadDied { error }),
-            Report::Ended { reason, .. } => Some(ProgramReport::Ended { reason }),
-            Report::Check { check, .. } => ProgramReport::of_check(*check),
+    pub fn new(report: Event) -> Option<ProgramReport> {
+        match report.what {
+            EventKind::Output { stream, line, .. } => Some(ProgramReport::Line { stream, line }),
+            EventKind::ThreadDied { error, .. } => Some(ProgramReport::ThreadDied { error }),
+            EventKind::Ended { ending: reason, .. } => Some(ProgramReport::Ended { reason }),
+            EventKind::Checked { check, .. } => ProgramReport::of_check(*check),
             _ => None,
         }
     }
@@ -176,7 +176,7 @@ pub fn run_program_over(
 }
 
 /// Reports of a worker that have not been handled.
-type Reports = Rc<RefCell<VecDeque<Report>>>;
+type Reports = Rc<RefCell<VecDeque<Event>>>;
 
 /// Handles reports, and calls `step` whenever there is none. Returns why the program ended; `None`: `step`
 /// returned false.

@@ -31,7 +31,7 @@ use splay_scheduler::calendar::Calendar;
 use splay_scheduler::share::CpuShare;
 
 use crate::fork::{self, SingleThread};
-use crate::host::{EndReason, InstanceNumber, Report, ResourceUsage, WorkerConfig};
+use crate::host::{EndReason, InstanceNumber, Event, ResourceUsage, WorkerConfig};
 pub use crate::vm::{ActivitySnapshot, Halt, Tuning, WorkerActivity, WorkerLoad};
 use crate::vm::{Instance, Setup, SharedState, Watchdog, WorkerTotals};
 use execution::defer;
@@ -129,7 +129,7 @@ pub struct Worker {
     driver: Rc<RefCell<Box<dyn Driver>>>,
     /// Time is virtual: it moves only while the driver is polled.
     is_virtual: bool,
-    sink: Rc<RefCell<dyn FnMut(Report)>>,
+    sink: Rc<RefCell<dyn FnMut(Event)>>,
     watchdog: Option<Watchdog>,
     slots: Vec<InstanceSlot>,
     by_number: FxHashMap<InstanceNumber, u32>,
@@ -161,15 +161,15 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Makes a worker without instances. `sink` receives every [`Report`], on the worker's OS thread.
-    pub fn new(driver: Box<dyn Driver>, config: WorkerConfig, sink: Box<dyn FnMut(Report)>) -> Worker {
+    /// Makes a worker without instances. `sink` receives every [`Event`], on the worker's OS thread.
+    pub fn new(driver: Box<dyn Driver>, config: WorkerConfig, sink: Box<dyn FnMut(Event)>) -> Worker {
         Worker::with_activity(driver, config, sink, Arc::default())
     }
 
     fn with_activity(
         driver: Box<dyn Driver>,
         config: WorkerConfig,
-        sink: Box<dyn FnMut(Report)>,
+        sink: Box<dyn FnMut(Event)>,
         activity: Arc<WorkerActivity>,
     ) -> Worker {
         let halt = Halt::default();
@@ -231,7 +231,7 @@ impl Worker {
         self.totals.cpu_model.set(model);
     }
 
-    /// Reports the steps of remote calls from now on: [`Report::Call`].
+    /// Reports the steps of remote calls from now on: [`EventKind::Call`].
     pub fn trace_calls(&mut self) {
         self.totals.traced_calls.set(Some(0));
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use splay_drivers::real::RealDriver;
 use splay_runtime::host::{
-    EndReason, EvaluationOutcome, EvaluationReport, InstanceConfig, InstanceMode, Report, SandboxConfig,
+    EndReason, EvaluationOutcome, EvaluationReport, InstanceConfig, InstanceMode, Event, EventKind, SandboxConfig,
     WorkerConfig,
 };
 use splay_runtime::program::Program;
@@ -19,7 +19,7 @@ const SLICE: Duration = Duration::from_secs(2);
 
 struct Host {
     worker: Worker,
-    reports: Receiver<Report>,
+    reports: Receiver<Event>,
     next: u64,
 }
 
@@ -95,8 +95,8 @@ impl Host {
     }
 
     /// Reports of the worker so far, except starts.
-    fn reported(&self) -> Vec<Report> {
-        self.reports.try_iter().filter(|report| !matches!(report, Report::Started { .. })).collect()
+    fn reported(&self) -> Vec<Event> {
+        self.reports.try_iter().filter(|report| !matches!(report.what, EventKind::Started { .. })).collect()
     }
 }
 
@@ -131,7 +131,7 @@ fn threads_go_on_and_write_as_ever() {
     host.gives("events.sleep(0.2)", &["true"]);
     host.gives("n", &["3"]);
     let reports = host.reported();
-    assert!(matches!(&reports[..], [Report::Output { line, .. }] if line == b"n\t3"), "{reports:?}");
+    assert!(matches!(&reports[..], [EventKind::Output { line, .. }] if line == b"n\t3"), "{reports:?}");
 }
 
 #[test]
@@ -193,7 +193,7 @@ fn the_end_of_the_instance_ends_evaluations() {
     assert_eq!(host.finish(&waiting).1, EvaluationOutcome::Ended);
     assert_eq!(host.evaluate("1").1, EvaluationOutcome::Ended);
     let reports = host.reported();
-    assert!(matches!(&reports[..], [Report::Ended { reason: EndReason::Exit(3), .. }]), "{reports:?}");
+    assert!(matches!(&reports[..], [EventKind::Ended { ending: EndReason::Exit(3), .. }]), "{reports:?}");
     assert_eq!(host.worker.complete(1, "pri").candidates, Vec::<String>::new());
 }
 
@@ -219,13 +219,13 @@ fn kept_instances_outlive_their_program() {
     host.run_for(Duration::from_millis(20));
     let reported = host.reported();
     assert!(
-        matches!(&reported[..], [Report::ThreadDied { error, .. }] if error.contains("main")),
+        matches!(&reported[..], [EventKind::ThreadDied { error, .. }] if error.contains("main")),
         "{reported:?}"
     );
     host.gives("x", &["1"]);
     host.evaluate("require('splay.events').exit()");
     host.run_for(Duration::from_millis(300));
-    assert!(matches!(host.reported()[..], [Report::Ended { reason: EndReason::Exit(0), .. }]));
+    assert!(matches!(host.reported()[..], [EventKind::Ended { ending: EndReason::Exit(0), .. }]));
 }
 
 #[test]

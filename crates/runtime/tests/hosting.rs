@@ -8,7 +8,7 @@ use std::time::Duration;
 use splay_drivers::real::RealDriver;
 use splay_model::seed::Seed;
 use splay_model::{Job, ListType, Node, NodeLists, loopback_nodes};
-use splay_runtime::host::{InstanceConfig, InstanceMode, Report, WorkerConfig};
+use splay_runtime::host::{InstanceConfig, InstanceMode, Event, EventKind, WorkerConfig};
 use splay_runtime::program::Program;
 use splay_runtime::worker::Worker;
 
@@ -32,22 +32,12 @@ fn run_job(total: u16, program: &str) -> Vec<String> {
 fn run_with(programs: &[&str], job: Option<Job>, max_memory_bytes: Option<usize>) -> Vec<String> {
     let lines = Rc::new(RefCell::new(Vec::new()));
     let heard = lines.clone();
-    let sink = move |report: Report| {
-        let line = match report {
-            Report::Output { instance, line, .. } => format!("{instance} {}", String::from_utf8_lossy(&line)),
-            Report::ThreadDied { instance, error, cut, .. } => format!("{instance} DIED cut={cut} {error}"),
-            Report::Ended { instance, reason, .. } => format!("{instance} END {reason:?}"),
-            Report::Started { .. }
-            | Report::Limit { .. }
-            | Report::Seeded { .. }
-            | Report::Departure { .. }
-            | Report::Layer { .. }
-            | Report::Viewed { .. }
-            | Report::Check { .. }
-            | Report::Measured { .. }
-            | Report::Counted { .. }
-            | Report::Sent { .. }
-            | Report::Call { .. } => {
+    let sink = move |report: Event| {
+        let line = match report.what {
+            EventKind::Output { instance, line, .. } => format!("{instance} {}", String::from_utf8_lossy(&line)),
+            EventKind::ThreadDied { instance, error, cut, .. } => format!("{instance} DIED cut={cut} {error}"),
+            EventKind::Ended { instance, ending: reason, .. } => format!("{instance} END {reason:?}"),
+            _ => {
                 return;
             }
         };
@@ -231,23 +221,13 @@ fn one_of_three(source: &str) -> (Worker, Rc<RefCell<Vec<String>>>) {
     let lists = NodeLists::new("test", nodes, ListType::Head, None, Seed::new(1)).expect("not empty");
     let lines = Rc::new(RefCell::new(Vec::new()));
     let heard = lines.clone();
-    let sink = move |report: Report| match report {
-        Report::Output { line, .. } => {
+    let sink = move |report: Event| match report.what {
+        EventKind::Output { line, .. } => {
             heard.borrow_mut().push(String::from_utf8_lossy(&line).into_owned());
         }
-        Report::ThreadDied { error, .. } => heard.borrow_mut().push(format!("DIED {error}")),
-        Report::Ended { reason, .. } => heard.borrow_mut().push(format!("END {reason:?}")),
-        Report::Started { .. }
-        | Report::Limit { .. }
-        | Report::Seeded { .. }
-        | Report::Departure { .. }
-        | Report::Layer { .. }
-        | Report::Viewed { .. }
-        | Report::Check { .. }
-        | Report::Measured { .. }
-        | Report::Counted { .. }
-        | Report::Sent { .. }
-        | Report::Call { .. } => {}
+        EventKind::ThreadDied { error, .. } => heard.borrow_mut().push(format!("DIED {error}")),
+        EventKind::Ended { ending: reason, .. } => heard.borrow_mut().push(format!("END {reason:?}")),
+        _ => {}
     };
     let driver = Box::new(RealDriver::new().expect("driver"));
     let mut worker = Worker::new(driver, WorkerConfig::default(), Box::new(sink));
@@ -336,13 +316,13 @@ fn leaving_calls_the_program_and_gives_it_time() {
 fn a_loaded_instance_runs_when_it_is_released() {
     let heard: Rc<RefCell<Vec<String>>> = Rc::default();
     let sink = heard.clone();
-    let sink = move |report: Report| {
-        sink.borrow_mut().push(match report {
-            Report::Started { instance, .. } => format!("{instance} STARTED"),
-            Report::Output { instance, line, level, .. } => {
+    let sink = move |report: Event| {
+        sink.borrow_mut().push(match report.what {
+            EventKind::Started { instance, .. } => format!("{instance} STARTED"),
+            EventKind::Output { instance, line, level, .. } => {
                 format!("{instance} {level} {}", String::from_utf8_lossy(&line))
             }
-            Report::Ended { instance, reason, .. } => format!("{instance} END {reason:?}"),
+            EventKind::Ended { instance, ending: reason, .. } => format!("{instance} END {reason:?}"),
             other => format!("{other:?}"),
         });
     };

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use splay_drivers::driver::Driver;
 use splay_drivers::real::RealDriver;
 use splay_runtime::host::{
-    EndReason, InstanceConfig, InstanceMode, Report, ResourceUsage, SandboxConfig, WorkerConfig,
+    EndReason, InstanceConfig, InstanceMode, Event, EventKind, ResourceUsage, SandboxConfig, WorkerConfig,
 };
 use splay_runtime::program::Program;
 use splay_runtime::worker::Worker;
@@ -27,16 +27,16 @@ struct Seen {
 fn run(programs: &[(&str, u32)], is_done: fn(&Seen) -> bool) -> (Seen, Duration, Duration) {
     let seen = Rc::new(RefCell::new(Seen::default()));
     let heard = seen.clone();
-    let sink = Box::new(move |report: Report| {
+    let sink = Box::new(move |report: Event| {
         let mut seen = heard.borrow_mut();
-        match report {
-            Report::Limit { instance, limit, allowed, reached, .. } => {
+        match report.what {
+            EventKind::Limit { instance, limit, allowed, reached, .. } => {
                 assert!(reached > allowed);
                 seen.limits.push((instance, limit, allowed));
             }
-            Report::Output { line, .. } => seen.lines.push(String::from_utf8_lossy(&line).into_owned()),
-            Report::ThreadDied { error, .. } => panic!("{error}"),
-            Report::Ended { instance, reason, usage, .. } => {
+            EventKind::Output { line, .. } => seen.lines.push(String::from_utf8_lossy(&line).into_owned()),
+            EventKind::ThreadDied { error, .. } => panic!("{error}"),
+            EventKind::Ended { instance, ending: reason, usage, .. } => {
                 seen.ends.insert(instance, (reason, usage));
             }
             _ => {}

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use splay_drivers::real::RealDriver;
 use splay_model::view::{Link, Peer, RingId, StateValue, View};
-use splay_runtime::host::{InstanceConfig, InstanceMode, Report, SandboxConfig, WorkerConfig};
+use splay_runtime::host::{InstanceConfig, InstanceMode, Event, EventKind, SandboxConfig, WorkerConfig};
 use splay_runtime::program::Program;
 use splay_runtime::worker::Worker;
 
@@ -17,12 +17,12 @@ use splay_runtime::worker::Worker;
 fn view_in(mode: InstanceMode, source: &str) -> Option<View> {
     let heard: Rc<RefCell<(Option<View>, bool)>> = Rc::default();
     let output = heard.clone();
-    let sink = move |report: Report| match report {
-        Report::Viewed { view, .. } => {
+    let sink = move |report: Event| match report.what {
+        EventKind::Viewed { view, .. } => {
             assert!(!output.borrow().1, "after the end");
             assert!(output.borrow_mut().0.replace(*view).is_none(), "twice");
         }
-        Report::Ended { .. } => output.borrow_mut().1 = true,
+        EventKind::Ended { .. } => output.borrow_mut().1 = true,
         _ => {}
     };
     let config = WorkerConfig { slice: Some(Duration::from_secs(1)) };

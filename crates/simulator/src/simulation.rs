@@ -20,7 +20,7 @@ use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioRe
 use splay_model::seed::Purpose;
 use splay_model::{ListError, NodeLists};
 use splay_runtime::host::{
-    CheckReport, ETCD_INSTANCE, EndReason, InstanceConfig, InstanceMode, OutputStream, Report, WorkerConfig,
+    CheckReport, ETCD_INSTANCE, EndReason, InstanceConfig, InstanceMode, OutputStream, Event, EventKind, WorkerConfig,
 };
 use splay_runtime::program::Program;
 use splay_runtime::worker::{CONDITIONS_CHECK, StepResult, Tuning, Worker, apply};
@@ -117,7 +117,7 @@ impl Simulation {
     pub fn new(
         mut config: SimulationConfig,
         recorder: Recorder,
-        mut sink: impl FnMut(Report) + 'static,
+        mut sink: impl FnMut(Event) + 'static,
     ) -> Result<Simulation, ListError> {
         let twins = config.scenario.faults.as_ref().map_or(Vec::new(), |plan| plan.twins().to_vec());
         let faulty: Vec<u32> = twins.iter().flat_map(|pair| [pair.node, pair.twin]).collect();
@@ -155,15 +155,15 @@ impl Simulation {
         let unchecked = faulty.clone();
         let excuses = Rc::<Excuses>::default();
         let excusing = (config.excuses_deadlines && config.core.is_none()).then(|| excuses.clone());
-        let reported = Box::new(move |mut report: Report| {
+        let reported = Box::new(move |mut report: Event| {
             // The worker's own warnings have no instance either.
             let is_of_store =
-                report.instance() == Some(ETCD_INSTANCE) && !matches!(report, Report::Departure { .. });
+                report.instance() == Some(ETCD_INSTANCE) && !matches!(report.what, EventKind::Departure { .. });
             if is_of_store || is_own_check(&report, &unchecked) {
                 return;
             }
             excusing.iter().for_each(|excuses| excuses.apply(&mut report));
-            if let Report::Check { check, .. } = &report {
+            if let EventKind::Checked { check, .. } = &report.what {
                 match **check {
                     CheckReport::Violated { .. } => violating.set(true),
                     CheckReport::Operation { .. } => adding.set(true),
@@ -471,8 +471,8 @@ impl Simulation {
 }
 
 /// Whether a report is a violation or an operation of one of these instances. A global check is about the others.
-fn is_own_check(report: &Report, instances: &[u32]) -> bool {
-    let Report::Check { instance, check, .. } = report else { return false };
+fn is_own_check(report: &Event, instances: &[u32]) -> bool {
+    let EventKind::Checked { instance, check, .. } = &report.what else { return false };
     let is_own = match **check {
         CheckReport::Violated { ref name, .. } if name == CONDITIONS_CHECK => false,
         CheckReport::Violated { kind, .. } => !kind.is_about_all_nodes(),
@@ -483,38 +483,29 @@ fn is_own_check(report: &Report, instances: &[u32]) -> bool {
 }
 
 /// Records a report.
-fn note(recorder: &mut Recorder, report: &Report) {
+fn note(recorder: &mut Recorder, report: &Event) {
     let since = |at: Duration| nanoseconds(at.saturating_sub(EPOCH));
-    match report {
-        Report::Started { instance, at } => recorder.record(since(*at), EntryKind::Started, *instance, &[]),
-        Report::Output { instance, at, stream, line, .. } => {
+    let at = &report.at;
+    match &report.what {
+        EventKind::Started { instance } => recorder.record(since(*at), EntryKind::Started, *instance, &[]),
+        EventKind::Output { instance, stream, line, .. } => {
             let stream = [match stream {
                 OutputStream::Out => 1,
                 OutputStream::Err => 2,
             }];
             recorder.record(since(*at), EntryKind::Output, *instance, &[&stream, recorded_part(line)]);
         }
-        Report::ThreadDied { instance, at, error, .. } => {
+        EventKind::ThreadDied { instance, error, .. } => {
             recorder.record(since(*at), EntryKind::ThreadDied, *instance, &[recorded_part(error.as_bytes())]);
         }
-        // These are no data between the instance and its world. The effects of a limit are recorded.
-        Report::Counted { .. }
-        | Report::Sent { .. }
-        | Report::Limit { .. }
-        | Report::Seeded { .. }
-        | Report::Departure { .. }
-        | Report::Layer { .. }
-        | Report::Viewed { .. }
-        | Report::Check { .. }
-        | Report::Call { .. } => {}
-        Report::Measured { samples } => {
+        EventKind::Measured { samples } => {
             for sample in samples {
                 let (value, name) = (sample.value.to_le_bytes(), sample.name.as_bytes());
                 let parts = [&value[..], name, b"\0", sample.key.as_bytes()];
                 recorder.record_result(since(sample.at), EntryKind::Sample, sample.instance, &parts);
             }
         }
-        Report::Ended { instance, at, reason, drawn, .. } => {
+        EventKind::Ended { instance, ending: reason, drawn, .. } => {
             recorder.record_result(since(*at), EntryKind::Drawn, *instance, &[&drawn.to_le_bytes()]);
             let text = match reason {
                 EndReason::Finished => "finished".to_owned(),
@@ -525,5 +516,7 @@ fn note(recorder: &mut Recorder, report: &Report) {
             };
             recorder.record(since(*at), EntryKind::Ended, *instance, &[recorded_part(text.as_bytes())]);
         }
+        // These are no data between the instance and its world. The effects of a limit are recorded.
+        _ => {}
     }
 }

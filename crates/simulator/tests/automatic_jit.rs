@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_runtime::host::Report;
+use splay_runtime::host::{Event, EventKind};
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::{Simulation, SimulationConfig};
@@ -40,11 +40,11 @@ fn simulate(jit: Option<bool>, ballast: &str, step: &str, last: &str) -> (Vec<St
         SimulationConfig { instances: 10, shares_lua_state: true, jit, ..SimulationConfig::new(program) };
     let lines = Rc::new(RefCell::new(Vec::new()));
     let printed = lines.clone();
-    let sink = move |report| match report {
-        Report::Output { line, .. } => {
+    let sink = move |report| match report.what {
+        EventKind::Output { line, .. } => {
             printed.borrow_mut().push(String::from_utf8_lossy(&line).trim_end().to_owned())
         }
-        Report::ThreadDied { error, .. } => panic!("{error}"),
+        EventKind::ThreadDied { error, .. } => panic!("{error}"),
         _ => {}
     };
     Simulation::new(config, Recorder::new(), sink).unwrap().run(Duration::from_secs(60)).unwrap();

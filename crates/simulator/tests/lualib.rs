@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splay_model::seed::Seed;
-use splay_runtime::host::{EndReason, Report};
+use splay_runtime::host::{EndReason, Event, EventKind};
 use splay_runtime::program::Program;
 use splay_simulator::NetworkConfig;
 use splay_simulator::recording::Recorder;
@@ -47,12 +47,12 @@ fn run(file: &Path, seed: u64, shares_lua_state: bool) -> (Vec<String>, Vec<EndR
     let lines = Rc::new(RefCell::new(Vec::new()));
     let ends = Rc::new(RefCell::new(Vec::new()));
     let (heard, ended) = (lines.clone(), ends.clone());
-    let sink = move |report: Report| match report {
-        Report::Output { line, .. } => {
+    let sink = move |report: Event| match report.what {
+        EventKind::Output { line, .. } => {
             heard.borrow_mut().push(String::from_utf8_lossy(&line).trim_end().to_owned());
         }
-        Report::ThreadDied { error, .. } => heard.borrow_mut().push(format!("thread died: {error}")),
-        Report::Ended { reason, .. } => ended.borrow_mut().push(reason),
+        EventKind::ThreadDied { error, .. } => heard.borrow_mut().push(format!("thread died: {error}")),
+        EventKind::Ended { ending: reason, .. } => ended.borrow_mut().push(reason),
         _ => {}
     };
     // A library test runs without a job, on a network of one machine.

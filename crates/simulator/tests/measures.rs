@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splay_model::seed::Seed;
-use splay_runtime::host::Report;
+use splay_runtime::host::{Event, EventKind};
 use splay_runtime::program::Program;
 use splay_simulator::network::NetworkConfig;
 use splay_simulator::recording::Recorder;
@@ -35,15 +35,15 @@ impl Means {
         };
         let sums: Rc<RefCell<BTreeMap<String, (f64, f64)>>> = Rc::default();
         let measured = sums.clone();
-        let sink = move |report| match report {
-            Report::Measured { samples } => {
+        let sink = move |report| match report.what {
+            EventKind::Measured { samples } => {
                 for sample in samples {
                     let mut sums = measured.borrow_mut();
                     let entry = sums.entry(sample.name).or_default();
                     *entry = (entry.0 + sample.value, entry.1 + 1.0);
                 }
             }
-            Report::ThreadDied { error, .. } => panic!("{error}"),
+            EventKind::ThreadDied { error, .. } => panic!("{error}"),
             _ => {}
         };
         let mut simulation = Simulation::new(config, Recorder::new(), sink).expect("instances");

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_runtime::host::Report;
+use splay_runtime::host::{Event, EventKind};
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::{Simulation, SimulationConfig};
@@ -18,11 +18,11 @@ fn lines(program: &str, instances: u32) -> Vec<String> {
         SimulationConfig { instances, shares_lua_state: instances > 64, ..SimulationConfig::new(program) };
     let lines = Rc::new(RefCell::new(Vec::new()));
     let written = lines.clone();
-    let sink = move |report| match report {
-        Report::Output { line, .. } => {
+    let sink = move |report| match report.what {
+        EventKind::Output { line, .. } => {
             written.borrow_mut().push(String::from_utf8_lossy(&line).trim_end().to_owned());
         }
-        Report::ThreadDied { error, .. } => panic!("{error}"),
+        EventKind::ThreadDied { error, .. } => panic!("{error}"),
         _ => {}
     };
     let mut simulation = Simulation::new(config, Recorder::new(), sink).expect("instances");

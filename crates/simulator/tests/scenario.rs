@@ -12,7 +12,7 @@ use splay_model::churn::ChurnTrace;
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
 use splay_model::script::Script;
 use splay_model::seed::Seed;
-use splay_runtime::host::{InstanceMode, Report, SandboxConfig};
+use splay_runtime::host::{InstanceMode, Event, EventKind, SandboxConfig};
 use splay_runtime::program::Program;
 use splay_simulator::EPOCH;
 use splay_simulator::observer::Observation;
@@ -76,14 +76,14 @@ fn record(setting: &Setting<'_>, recorder: Recorder) -> (LogLines, u128) {
     };
     let reported = Rc::new(RefCell::new(Vec::new()));
     let heard = reported.clone();
-    let sink = move |report| {
-        let (instance, at, text) = match report {
-            Report::Output { instance, at, line, .. } => {
+    let sink = move |Event { at, what }| {
+        let (instance, at, text) = match what {
+            EventKind::Output { instance, line, .. } => {
                 (instance, at, String::from_utf8_lossy(&line).into_owned())
             }
-            Report::Started { instance, at } => (instance, at, "started".to_owned()),
-            Report::Ended { instance, at, .. } => (instance, at, "ended".to_owned()),
-            Report::ThreadDied { instance, at, error, .. } => (instance, at, error),
+            EventKind::Started { instance } => (instance, at, "started".to_owned()),
+            EventKind::Ended { instance, .. } => (instance, at, "ended".to_owned()),
+            EventKind::ThreadDied { instance, error, .. } => (instance, at, error),
             _ => return,
         };
         let at = (at - EPOCH).as_secs_f64();

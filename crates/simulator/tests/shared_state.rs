@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use splay_model::ListType;
 use splay_model::seed::Seed;
-use splay_runtime::host::{EndReason, Report};
+use splay_runtime::host::{EndReason, Event, EventKind};
 use splay_runtime::program::Program;
 use splay_simulator::network::Network;
 use splay_simulator::recording::Recorder;
@@ -34,13 +34,13 @@ fn config(program: Program, instances: u32, shared: bool) -> SimulationConfig {
 fn simulation(config: SimulationConfig) -> (Simulation, Rc<RefCell<Run>>) {
     let run = Rc::new(RefCell::new(Run { fingerprint: (0, 0), lines: Vec::new(), ends: Vec::new() }));
     let heard = run.clone();
-    let sink = move |report| match report {
-        Report::Output { instance, line, .. } => {
+    let sink = move |report| match report.what {
+        EventKind::Output { instance, line, .. } => {
             let line = String::from_utf8_lossy(&line);
             heard.borrow_mut().lines.push(format!("{instance}: {}", line.trim_end()));
         }
-        Report::ThreadDied { error, .. } => heard.borrow_mut().lines.push(error),
-        Report::Ended { instance, reason, .. } => heard.borrow_mut().ends.push((instance, reason)),
+        EventKind::ThreadDied { error, .. } => heard.borrow_mut().lines.push(error),
+        EventKind::Ended { instance, ending: reason, .. } => heard.borrow_mut().ends.push((instance, reason)),
         _ => {}
     };
     (Simulation::new(config, Recorder::new(), sink).expect("instances"), run)

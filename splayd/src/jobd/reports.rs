@@ -20,7 +20,7 @@ use splay_protocol::job_reports::ReportKind;
 use splay_protocol::log_lines::LineKind;
 use splay_protocol::session::{Ending, ThreadDied, UsageTotals};
 use splay_runtime::host::{
-    FileNote, FileNotes, INSTANCE_CONTINUES, OutputStream, ProgramSeed, Report, ResourceUsage, Sample,
+    FileNote, FileNotes, INSTANCE_CONTINUES, OutputStream, ProgramSeed, Event, EventKind, ResourceUsage, Sample,
     SampleLine,
 };
 
@@ -287,10 +287,10 @@ impl ReportWriter {
     }
 
     /// Converts a report of the runtime into messages.
-    pub fn handle_report(&mut self, report: Report) {
-        match report {
-            Report::Started { instance, at } => self.instance_started(instance, micros(at)),
-            Report::Output { instance, at, stream, level, line } => {
+    pub fn handle_report(&mut self, Event { at, what }: Event) {
+        match what {
+            EventKind::Started { instance } => self.instance_started(instance, micros(at)),
+            EventKind::Output { instance, stream, level, line } => {
                 let kind = match (stream, level) {
                     (OutputStream::Err, _) => LineKind::Err,
                     (OutputStream::Out, 1) => LineKind::Debug,
@@ -302,7 +302,7 @@ impl ReportWriter {
                 let result = self.output.add_line(micros(at), instance, kind, &line);
                 self.after_line(micros(at), instance, result);
             }
-            Report::ThreadDied { instance, at, error, message, cut, lives_on } => {
+            EventKind::ThreadDied { instance, error, message, cut, lives_on } => {
                 let at = micros(at);
                 if self.with_dead_threads.insert(instance) {
                     let line = message.lines().next().unwrap_or("");
@@ -325,15 +325,20 @@ impl ReportWriter {
                     self.report_limit(instance, at, "slice_milliseconds", (allowed, allowed));
                 }
             }
-            Report::Viewed { instance, at, view } => self.add_view(instance, micros(at), *view),
+            EventKind::Viewed { instance, view } => self.add_view(instance, micros(at), *view),
             // Only local runs trace calls.
-            Report::Call { .. } => {}
-            Report::Sent { at, rows } => {
+            EventKind::Call { .. } => {}
+            EventKind::Violated { .. }
+            | EventKind::Churn { .. }
+            | EventKind::Fault { .. }
+            | EventKind::Stopping { .. }
+            | EventKind::WorkerBroke { .. } => unreachable!("only an engine emits it"),
+            EventKind::Sent { rows } => {
                 if let Some((at_us, sent)) = self.traffic.add(micros(at), rows) {
                     self.add_report(at_us, 0, sent);
                 }
             }
-            Report::Counted { at, kinds } => {
+            EventKind::Counted { kinds } => {
                 for (kind, counts) in kinds.iter().filter(|(_, counts)| counts.on_links > 0) {
                     self.add_report(
                         micros(at),
@@ -343,28 +348,28 @@ impl ReportWriter {
                 }
                 self.ending_messages = kinds.into_iter().collect();
             }
-            Report::Check { instance, at, check } => self.handle_check(instance, micros(at), *check),
-            Report::Measured { samples } => {
+            EventKind::Checked { instance, check } => self.handle_check(instance, micros(at), *check),
+            EventKind::Measured { samples } => {
                 for sample in samples {
                     self.add_sample(sample);
                 }
             }
-            Report::Layer { instance, at, layer } => {
+            EventKind::Layer { instance, layer } => {
                 self.add_report(micros(at), instance, ReportKind::Layer { layer: *layer });
             }
-            Report::Departure { instance, at, departure } => {
+            EventKind::Departure { instance, departure } => {
                 self.add_departure(micros(at), instance, *departure)
             }
-            Report::Seeded { instance, at, seed: ProgramSeed { bits } } => {
+            EventKind::Seeded { instance, seed: ProgramSeed { bits } } => {
                 self.add_report(micros(at), instance, ReportKind::Seeded { bits });
             }
-            Report::Limit { instance, at, limit, allowed, reached } => {
+            EventKind::Limit { instance, limit, allowed, reached } => {
                 let at = micros(at);
                 let text = format!("[splayd] {limit}: {allowed} allowed, {reached} refused");
                 self.output.add_system_line(at, instance, &text);
                 self.report_limit(instance, at, limit, (allowed, reached));
             }
-            Report::Ended { instance, at, reason, usage, .. } => {
+            EventKind::Ended { instance, ending: reason, usage, .. } => {
                 self.instance_ended(instance, micros(at), reason, &usage);
             }
         }

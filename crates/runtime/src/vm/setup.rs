@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use splay_drivers::driver::Driver;
 
-use crate::host::{InstanceConfig, InstanceMode, Report};
+use crate::host::{InstanceConfig, InstanceMode, Event};
 use crate::program::Program;
 use crate::vm::loading::package::KnownModules;
 use crate::vm::raw::layout::FileUpvalue;
@@ -21,7 +21,7 @@ pub struct Setup {
     /// Keeps garbage low, and collects it when the instance first idles.
     pub(super) compact: bool,
     pub(super) driver: Rc<RefCell<Box<dyn Driver>>>,
-    pub(super) sink: Rc<RefCell<dyn FnMut(Report)>>,
+    pub(super) sink: Rc<RefCell<dyn FnMut(Event)>>,
     pub(super) totals: Rc<WorkerTotals>,
     /// The libraries that instances in a shared state need no copies of.
     pub(super) loans: Loans,
@@ -34,7 +34,7 @@ impl Setup {
     pub fn new(
         config: &InstanceConfig,
         driver: Rc<RefCell<Box<dyn Driver>>>,
-        sink: Rc<RefCell<dyn FnMut(Report)>>,
+        sink: Rc<RefCell<dyn FnMut(Event)>>,
         totals: Rc<WorkerTotals>,
     ) -> Setup {
         splay_files::caller::identify_with(super::Ctx::is_any_running);

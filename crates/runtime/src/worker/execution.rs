@@ -6,7 +6,7 @@ use std::time::Duration;
 use splay_drivers::driver::{Owner, Wake};
 
 use super::{NO_DEADLINE, Throttle, Worker};
-use crate::host::Report;
+use crate::host::{Event, EventKind};
 use crate::vm::{Instance, NextRun, Workload};
 
 /// Between two pieces of `cpu.spend`, an instance handles the messages that have waited. If their handlers take time, more keep
@@ -96,7 +96,7 @@ impl Worker {
         }
         if std::mem::take(&mut entry.start_unreported) {
             let at = self.driver.borrow().wall();
-            (self.sink.borrow_mut())(Report::Started { instance: entry.number, at });
+            (self.sink.borrow_mut())(Event { at, what: EventKind::Started { instance: entry.number } });
         }
         self.activity.begin(entry.number);
         let mut next = match &mut entry.throttle {

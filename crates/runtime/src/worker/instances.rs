@@ -9,7 +9,7 @@ use splay_model::scenario::MachineConditions;
 use splay_scheduler::share::CpuShare;
 
 use super::{InstanceSlot, NO_DEADLINE, Throttle, Worker};
-use crate::host::{EndReason, InstanceConfig, InstanceMode, InstanceNumber, Report, ResourceUsage};
+use crate::host::{EndReason, InstanceConfig, InstanceMode, InstanceNumber, Event, EventKind, ResourceUsage};
 use crate::vm::{Instance, Setup, SharedState};
 
 impl Worker {
@@ -37,10 +37,10 @@ impl Worker {
         )
     }
 
-    /// Starts an instance. Errors arrive as a [`Report::Ended`].
+    /// Starts an instance. Errors arrive as an [`EventKind::Ended`].
     pub fn start(&mut self, number: InstanceNumber, config: InstanceConfig) {
         let at = self.driver.borrow().wall();
-        (self.sink.borrow_mut())(Report::Started { instance: number, at });
+        (self.sink.borrow_mut())(Event { at, what: EventKind::Started { instance: number } });
         if let Some(slot) = self.open(number, config) {
             self.queue(slot);
         }
@@ -55,7 +55,7 @@ impl Worker {
     }
 
     /// Prepares an instance, but runs nothing of it until [`Worker::release`]. Errors arrive as a
-    /// [`Report::Ended`].
+    /// [`EventKind::Ended`].
     pub fn load(&mut self, number: InstanceNumber, config: InstanceConfig) {
         let program = config.program.clone();
         if let Some(slot) = self.open(number, config) {
@@ -67,7 +67,7 @@ impl Worker {
         }
     }
 
-    /// Runs a loaded instance. A [`Report::Started`] follows when it begins.
+    /// Runs a loaded instance. An [`EventKind::Started`] follows when it begins.
     pub fn release(&mut self, number: InstanceNumber) {
         if let Some(&slot) = self.by_number.get(&number) {
             self.queue(slot);
@@ -104,7 +104,7 @@ impl Worker {
                 let at = self.driver.borrow().wall();
                 let reason = EndReason::Error(message);
                 let usage = ResourceUsage::default();
-                (self.sink.borrow_mut())(Report::Ended { instance: number, at, reason, usage, drawn: 0 });
+                (self.sink.borrow_mut())(Event { at, what: EventKind::Ended { instance: number, ending: reason, usage, drawn: 0 } });
                 None
             }
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use splay_model::departure::Departure;
 
 use super::Worker;
-use crate::host::Report;
+use crate::host::{Event, EventKind};
 
 /// Runs in a batch. Between two batches, the host gets its turn and a real network is polled.
 const BATCH_RUNS: u32 = 32;
@@ -63,7 +63,7 @@ impl Worker {
     pub fn warn_of_threshold(&self, text: &'static str) {
         if self.totals.is_new_topic(text) {
             let (at, departure) = (self.driver.borrow().wall(), Box::new(Departure::threshold(text)));
-            (self.sink.borrow_mut())(Report::Departure { instance: 0, at, departure });
+            (self.sink.borrow_mut())(Event { at, what: EventKind::Departure { instance: 0, departure } });
         }
     }
 

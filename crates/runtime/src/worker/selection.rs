@@ -7,7 +7,7 @@ use splay_model::scenario::Question;
 
 use super::Worker;
 use crate::fork::{compute_in_copy, restart_time_limit};
-use crate::host::{CheckReport, InstanceNumber, Report};
+use crate::host::{CheckReport, InstanceNumber, Event, EventKind};
 use crate::vm::Instance;
 
 /// The name under which an error in a `where` is a violation. The fault can't happen as planned, so the run must not pass.
@@ -114,13 +114,13 @@ impl Worker {
         let message = format!("where `{}`: {error}", question.code);
         let check = Box::new(CheckReport::violation(CONDITIONS_CHECK.to_owned(), message));
         let at = self.driver.borrow().wall();
-        (self.sink.borrow_mut())(Report::Check { instance, at, check });
+        (self.sink.borrow_mut())(Event { at, what: EventKind::Checked { instance, check } });
         Selection { has_failed: true, ..Selection::default() }
     }
 
     /// Warns of something that concerns no single instance.
     pub fn warn(&self, text: String) {
         let at = self.driver.borrow().wall();
-        (self.sink.borrow_mut())(Report::warning(0, at, text));
+        (self.sink.borrow_mut())(Event::warning(0, at, text));
     }
 }

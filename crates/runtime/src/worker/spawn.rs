@@ -10,7 +10,7 @@ use splay_drivers::emulation::{EmulatedDriver, JobTraffic};
 use splay_drivers::real::{Boundary, RealDriver, Waker};
 
 use super::{Worker, WorkerActivity};
-use crate::host::{Report, WorkerConfig};
+use crate::host::{Event, WorkerConfig};
 
 /// A worker on another OS thread.
 #[derive(Debug)]
@@ -30,8 +30,8 @@ pub struct NewWorker {
 }
 
 impl NewWorker {
-    /// Makes the worker. `sink` receives every [`Report`], on the worker's OS thread.
-    pub fn report_to(self, sink: Box<dyn FnMut(Report)>) -> Worker {
+    /// Makes the worker. `sink` receives every [`Event`], on the worker's OS thread.
+    pub fn report_to(self, sink: Box<dyn FnMut(Event)>) -> Worker {
         Worker::with_activity(self.driver, self.config, sink, self.activity)
     }
 }

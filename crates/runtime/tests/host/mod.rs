@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use splay_drivers::real::RealDriver;
 use splay_model::Job;
 use splay_model::seed::Seed;
-use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode, Report, WorkerConfig};
+use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode, Event, EventKind, WorkerConfig};
 use splay_runtime::program::Program;
 use splay_runtime::worker::{StepResult, Worker};
 
@@ -27,25 +27,15 @@ pub fn run(file: &Path, arguments: &[&str], jobs: Vec<Option<Job>>, limit: Durat
     let program = Arc::new(Program::load(file).expect("program loads"));
     let outcome = Rc::new(RefCell::new(Outcome::default()));
     let collected = outcome.clone();
-    let sink = Box::new(move |report: Report| {
+    let sink = Box::new(move |report: Event| {
         let mut outcome = collected.borrow_mut();
-        match report {
-            Report::Output { line, .. } => {
+        match report.what {
+            EventKind::Output { line, .. } => {
                 outcome.lines.push(String::from_utf8_lossy(&line).trim_end().to_owned());
             }
-            Report::ThreadDied { error, .. } => outcome.lines.push(format!("thread died: {error}")),
-            Report::Ended { reason, .. } => outcome.ends.push(reason),
-            Report::Started { .. }
-            | Report::Limit { .. }
-            | Report::Seeded { .. }
-            | Report::Departure { .. }
-            | Report::Layer { .. }
-            | Report::Viewed { .. }
-            | Report::Check { .. }
-            | Report::Measured { .. }
-            | Report::Counted { .. }
-            | Report::Sent { .. }
-            | Report::Call { .. } => {}
+            EventKind::ThreadDied { error, .. } => outcome.lines.push(format!("thread died: {error}")),
+            EventKind::Ended { ending: reason, .. } => outcome.ends.push(reason),
+            _ => {}
         }
     });
     let driver = RealDriver::new().expect("real driver");

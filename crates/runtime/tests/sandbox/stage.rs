@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splay_drivers::real::RealDriver;
-use splay_runtime::host::{InstanceConfig, InstanceMode, Report, SandboxConfig, SentFiles, WorkerConfig};
+use splay_runtime::host::{InstanceConfig, InstanceMode, Event, EventKind, SandboxConfig, SentFiles, WorkerConfig};
 use splay_runtime::program::Program;
 use splay_runtime::worker::Worker;
 
@@ -136,24 +136,14 @@ impl Stage {
     fn perform(&self, name: &str, programs: &[Vec<u8>], mode: impl Fn(u32) -> InstanceMode) -> Vec<String> {
         let lines = Rc::new(RefCell::new(Vec::new()));
         let heard = lines.clone();
-        let sink = move |report: Report| {
-            let line = match report {
-                Report::Output { instance, line, .. } => {
+        let sink = move |report: Event| {
+            let line = match report.what {
+                EventKind::Output { instance, line, .. } => {
                     format!("{instance} {}", String::from_utf8_lossy(&line))
                 }
-                Report::ThreadDied { instance, error, .. } => format!("{instance} DIED {error}"),
-                Report::Ended { instance, reason, .. } => format!("{instance} END {reason:?}"),
-                Report::Started { .. }
-                | Report::Limit { .. }
-                | Report::Seeded { .. }
-                | Report::Departure { .. }
-                | Report::Layer { .. }
-                | Report::Viewed { .. }
-                | Report::Check { .. }
-                | Report::Measured { .. }
-                | Report::Counted { .. }
-                | Report::Sent { .. }
-                | Report::Call { .. } => return,
+                EventKind::ThreadDied { instance, error, .. } => format!("{instance} DIED {error}"),
+                EventKind::Ended { instance, ending: reason, .. } => format!("{instance} END {reason:?}"),
+                _ => return,
             };
             heard.borrow_mut().push(line);
         };

@@ -10,7 +10,7 @@ use std::time::Duration;
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
 use splay_model::script::Script;
 use splay_model::seed::Seed;
-use splay_runtime::host::{EndReason, Report};
+use splay_runtime::host::{EndReason, Event, EventKind};
 use splay_runtime::program::Program;
 use splay_simulator::NetworkConfig;
 use splay_simulator::recording::Recorder;
@@ -31,10 +31,10 @@ fn run(faults: &str, seed: u64) -> (Vec<String>, Vec<EndReason>, u128) {
     let lines = Rc::new(RefCell::new(Vec::new()));
     let ends = Rc::new(RefCell::new(Vec::new()));
     let (heard, ended) = (lines.clone(), ends.clone());
-    let sink = move |report: Report| match report {
-        Report::Output { line, .. } => heard.borrow_mut().push(String::from_utf8_lossy(&line).into_owned()),
-        Report::ThreadDied { error, .. } => heard.borrow_mut().push(format!("thread died: {error}")),
-        Report::Ended { reason, .. } => ended.borrow_mut().push(reason),
+    let sink = move |report: Event| match report.what {
+        EventKind::Output { line, .. } => heard.borrow_mut().push(String::from_utf8_lossy(&line).into_owned()),
+        EventKind::ThreadDied { error, .. } => heard.borrow_mut().push(format!("thread died: {error}")),
+        EventKind::Ended { ending: reason, .. } => ended.borrow_mut().push(reason),
         _ => {}
     };
     let network = NetworkConfig { loopback: Duration::from_millis(10), ..NetworkConfig::default() };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use splay_model::churn::NodeAction;
 use splay_model::faults::Fault;
 use splay_model::scenario::{RESTART_INTERVAL, ScenarioChange};
-use splay_runtime::host::{CheckReport, Deadline, Report};
+use splay_runtime::host::{CheckReport, Deadline, Event, EventKind};
 
 use crate::driver::EPOCH;
 
@@ -69,8 +69,8 @@ impl Excuses {
     }
 
     /// Replaces a violation if a disturbance fell into its time.
-    pub fn apply(&self, report: &mut Report) {
-        let Report::Check { at, check, .. } = report else { return };
+    pub fn apply(&self, report: &mut Event) {
+        let Event { at, what: EventKind::Checked { check, .. } } = report else { return };
         let CheckReport::Violated { ref name, kind, within: Some(within), .. } = **check else { return };
         let disturbances = match kind.row().deadline {
             Some(Deadline::Progress) => &self.of_eventually,

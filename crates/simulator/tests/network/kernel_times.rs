@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use splay_model::seed::Seed;
-use splay_runtime::host::Report;
+use splay_runtime::host::{Event, EventKind};
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
 use splay_simulator::{Simulation, SimulationConfig};
@@ -34,7 +34,7 @@ fn simulate(program: &Arc<Program>, arguments: &[&str], model: &ModelConfig, see
     let seconds = Rc::new(Cell::new(f64::INFINITY));
     let printed = seconds.clone();
     let sink = move |report| {
-        if let Report::Output { line, .. } = report {
+        if let EventKind::Output { line, .. } = &report.what {
             printed.set(String::from_utf8_lossy(&line).split(' ').nth(2).unwrap().parse().unwrap());
         }
     };

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splay_model::seed::Seed;
-use splay_runtime::host::Report;
+use splay_runtime::host::{Event, EventKind};
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::{Simulation, SimulationConfig};
@@ -31,9 +31,9 @@ pub fn simulate(program: Program, seed: Seed, instances: u32) -> (String, Vec<St
         shares_lua_state: instances > 64,
         ..SimulationConfig::new(Arc::new(program))
     };
-    let mut simulation = Simulation::new(config, Recorder::new(), move |report| match report {
-        Report::Output { line, .. } => heard.borrow_mut().push(String::from_utf8_lossy(&line).into_owned()),
-        Report::ThreadDied { error, .. } => heard.borrow_mut().push(error),
+    let mut simulation = Simulation::new(config, Recorder::new(), move |report| match report.what {
+        EventKind::Output { line, .. } => heard.borrow_mut().push(String::from_utf8_lossy(&line).into_owned()),
+        EventKind::ThreadDied { error, .. } => heard.borrow_mut().push(error),
         _ => {}
     })
     .expect("instances");

@@ -1,24 +1,25 @@
-//! The events of a run. The engine creates them, and every reporter receives the same ones.
+//! The events of a run. Workers emit those of their instances, and the engine adds its own, such as churn and faults. Every reporter
+//! receives the same ones, whether they come from this process or from a testbed.
 
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splay_model::churn::NodeAction;
-use splay_model::departure::Departure;
+use splay_model::departure::{Cause, Departure};
 use splay_model::faults::Fault;
 use splay_model::layer::LayerSettings;
 use splay_model::scenario::{OccurrenceId, ScenarioChange, ScenarioReport};
 use splay_model::view::View;
 
 use crate::{
-    CallStep, CheckReport, EndReason, InstanceNumber, MessageCounts, OutputStream, ProgramSeed, Report,
+    CallStep, CheckReport, EndReason, InstanceNumber, MessageCounts, OutputStream, ProgramSeed,
     ResourceUsage, Sample, SentTraffic,
 };
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Event {
-    /// Time since the start of the run.
+    /// A worker counts the time since 1970, and reporters since the [start of the run](Event::for_reporters).
     #[serde(serialize_with = "seconds")]
     pub at: Duration,
     #[serde(flatten)]
@@ -34,7 +35,10 @@ pub enum EventKind {
         instance: InstanceNumber,
         #[serde(serialize_with = "stream_name")]
         stream: OutputStream,
-        /// Any bytes.
+        /// Level of a `splay.log` message: 1 debug, 2 notice, 3 warning, 4 error; 0: none.
+        #[serde(skip)]
+        level: u8,
+        /// Any bytes, without the newline.
         #[serde(serialize_with = "lossy_text")]
         line: Vec<u8>,
     },
@@ -43,20 +47,31 @@ pub enum EventKind {
         instance: InstanceNumber,
         /// Message and traceback.
         error: String,
-        /// First line of the message alone.
+        /// The message alone.
         #[serde(skip)]
-        reason: String,
+        message: String,
         /// The watchdog stopped it, because it ran longer than a slice.
         cut: bool,
         /// It was the thread of `events.run`, and the instance continues without it.
         lives_on: bool,
     },
-    /// Something didn't go as asked. Instance 0: no single one. Notes aren't written to events.jsonl.
+    /// Something didn't go as asked. Instance 0: no single one. It's no part of a recording, and notes aren't written to
+    /// events.jsonl.
     #[serde(rename = "warning")]
     Departure {
         instance: InstanceNumber,
         #[serde(rename = "text", serialize_with = "sentence")]
         departure: Box<Departure>,
+    },
+    /// A limit of the sandbox has refused something, for the first time in this instance's life.
+    #[serde(skip)]
+    Limit {
+        instance: InstanceNumber,
+        /// A field of [`splay_model::Limits`].
+        limit: &'static str,
+        allowed: u64,
+        /// Value that the refused request would have reached.
+        reached: u64,
     },
     /// A check was violated.
     Violated {
@@ -67,18 +82,19 @@ pub enum EventKind {
         /// Why it was violated.
         message: String,
     },
-    /// An instance recorded data for a check at the end of the run. Not written to events.jsonl.
+    /// What `splay.check` reports. Not written to events.jsonl.
     #[serde(skip)]
     Checked { instance: InstanceNumber, check: Box<CheckReport> },
-    /// Samples of `splay.measure`, with times since the start of the run. Written to samples.csv, not to events.jsonl.
+    /// Samples of `splay.measure`, in the order of their times. Written to samples.csv, not to events.jsonl.
     #[serde(skip)]
     Measured { samples: Vec<Sample> },
-    /// The messages of a worker's instances, by kind. Written to the summary, not to events.jsonl.
+    /// Messages by kind, of the instances that have ended since the last such event. It precedes the end of a worker's last
+    /// instance. Written to the summary, not to events.jsonl.
     #[serde(skip)]
     Counted { kinds: Vec<(String, MessageCounts)> },
     /// The settings of a layer. Written to the summary, not to events.jsonl.
     #[serde(skip)]
-    Layer { layer: Box<LayerSettings> },
+    Layer { instance: InstanceNumber, layer: Box<LayerSettings> },
     /// An instance drew random numbers from a seed of its own. Not written to events.jsonl.
     #[serde(skip)]
     Seeded { instance: InstanceNumber, seed: ProgramSeed },
@@ -105,6 +121,9 @@ pub enum EventKind {
         ending: EndReason,
         #[serde(serialize_with = "usage_fields")]
         usage: ResourceUsage,
+        /// Digest of what `math.random` gave, unless the compiler was on.
+        #[serde(skip)]
+        drawn: u64,
     },
     /// A churn event was executed.
     Churn {
@@ -192,46 +211,59 @@ impl From<ScenarioReport> for Event {
 }
 
 impl Event {
-    /// Converts the report of a worker. `start` is the start of the run since 1970.
-    pub fn from_report(report: Report, start: Duration) -> Event {
-        let (at, what) = match report {
-            Report::Started { instance, at } => (at, EventKind::Started { instance }),
-            Report::Output { instance, at, stream, level: _, line } => {
-                (at, EventKind::Output { instance, stream, line })
+    /// A warning that the program probably doesn't do what its author means.
+    pub fn warning(instance: InstanceNumber, at: Duration, text: String) -> Event {
+        let departure = Box::new(Departure::warning(Cause::Program, text));
+        Event { at, what: EventKind::Departure { instance, departure } }
+    }
+
+    /// The instance that it is about; `None`: several, or none.
+    #[inline]
+    pub fn instance(&self) -> Option<InstanceNumber> {
+        match self.what {
+            EventKind::Measured { .. }
+            | EventKind::Counted { .. }
+            | EventKind::Sent { .. }
+            | EventKind::Fault { .. }
+            | EventKind::Stopping { .. }
+            | EventKind::WorkerBroke { .. } => None,
+            EventKind::Violated { instance, .. } => instance,
+            EventKind::Started { instance }
+            | EventKind::Output { instance, .. }
+            | EventKind::Limit { instance, .. }
+            | EventKind::Departure { instance, .. }
+            | EventKind::Seeded { instance, .. }
+            | EventKind::Layer { instance, .. }
+            | EventKind::ThreadDied { instance, .. }
+            | EventKind::Checked { instance, .. }
+            | EventKind::Viewed { instance, .. }
+            | EventKind::Call { instance, .. }
+            | EventKind::Churn { instance, .. }
+            | EventKind::Ended { instance, .. } => Some(instance),
+        }
+    }
+
+    /// Counts a worker's times from `start`, and drops the details of limits and violations, which only hosts and hunts need.
+    pub fn for_reporters(self, start: Duration) -> Event {
+        let what = match self.what {
+            EventKind::Limit { instance, limit, allowed, .. } => {
+                EventKind::Departure { instance, departure: Box::new(Departure::of_limit(limit, allowed)) }
             }
-            Report::Departure { instance, at, departure } => {
-                (at, EventKind::Departure { instance, departure })
-            }
-            Report::Limit { instance, at, limit, allowed, .. } => (
-                at,
-                EventKind::Departure { instance, departure: Box::new(Departure::of_limit(limit, allowed)) },
-            ),
-            Report::Seeded { instance, at, seed } => (at, EventKind::Seeded { instance, seed }),
-            Report::ThreadDied { instance, at, error, message, cut, lives_on } => {
-                let reason = message.lines().next().unwrap_or_default().to_owned();
-                (at, EventKind::ThreadDied { instance, error, reason, cut, lives_on })
-            }
-            Report::Check { instance, at, check } => match *check {
+            EventKind::Checked { instance, check } => match *check {
                 CheckReport::Violated { name, message, .. } => {
-                    (at, EventKind::Violated { instance: Some(instance), name, message })
+                    EventKind::Violated { instance: Some(instance), name, message }
                 }
-                _ => (at, EventKind::Checked { instance, check }),
+                _ => EventKind::Checked { instance, check },
             },
-            Report::Measured { samples } => {
-                let last = samples.last().map_or(start, |sample| sample.at);
-                let since = |sample: Sample| Sample { at: sample.at.saturating_sub(start), ..sample };
-                (last, EventKind::Measured { samples: samples.into_iter().map(since).collect() })
+            EventKind::Measured { mut samples } => {
+                for sample in &mut samples {
+                    sample.at = sample.at.saturating_sub(start);
+                }
+                EventKind::Measured { samples }
             }
-            Report::Call { instance, at, number, step } => (at, EventKind::Call { instance, number, step }),
-            Report::Layer { at, layer, .. } => (at, EventKind::Layer { layer }),
-            Report::Sent { at, rows } => (at, EventKind::Sent { rows }),
-            Report::Counted { at, kinds } => (at, EventKind::Counted { kinds }),
-            Report::Viewed { instance, at, view } => (at, EventKind::Viewed { instance, view }),
-            Report::Ended { instance, at, reason, usage, .. } => {
-                (at, EventKind::Ended { instance, ending: reason, usage })
-            }
+            other => other,
         };
-        Event { at: at.saturating_sub(start), what }
+        Event { at: self.at.saturating_sub(start), what }
     }
 }
 
@@ -306,7 +338,7 @@ mod tests {
     #[test]
     fn written_form_is_stable() {
         assert_eq!(
-            json(EventKind::Output { instance: 3, stream: OutputStream::Out, line: b"caf\xe9".to_vec() }),
+            json(EventKind::Output { instance: 3, stream: OutputStream::Out, level: 0, line: b"caf\xe9".to_vec() }),
             r#"{"at":1.500001,"event":"output","instance":3,"stream":"out","line":"caf�"}"#
         );
         assert_eq!(
@@ -337,7 +369,8 @@ mod tests {
             json(EventKind::Ended {
                 instance: 1,
                 ending,
-                usage: ResourceUsage { sent_bytes: 7, ..ResourceUsage::default() }
+                usage: ResourceUsage { sent_bytes: 7, ..ResourceUsage::default() },
+ drawn: 0
             }),
             concat!(
                 r#"{"at":1.500001,"event":"ended","instance":1,"ending":{"reason":"exit","status":3},"#,

@@ -14,8 +14,9 @@ pub mod status;
 
 pub use description::{Engine, RunDescription};
 pub use end_reason::EndReason;
+pub use event::{Event, EventKind};
 pub use report::{
     CallProgress, CallStep, CheckReport, CoverageReport, Difference, INSTANCE_CONTINUES, InstanceNumber,
-    MessageCounts, NO_FAILURE, OutputStream, ProgramSeed, Report, ResourceUsage, Sample, SentTraffic,
+    MessageCounts, NO_FAILURE, OutputStream, ProgramSeed, ResourceUsage, Sample, SentTraffic,
     Session, VERDICT, WorkerLoad,
 };

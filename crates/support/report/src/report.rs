@@ -1,16 +1,12 @@
-//! What a worker reports about its instances, as plain data.
+//! The values inside the [events](crate::event) that a worker reports about its instances.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use splay_model::departure::{Cause, Departure};
-use splay_model::layer::LayerSettings;
 pub use splay_model::message_kind::MessageCounts;
-use splay_model::view::View;
 
 use crate::checks::{CheckKind, CheckStage};
-use crate::end_reason::EndReason;
 
 /// Step of a remote call, as one of its ends sees it.
 #[derive(Debug, Clone, PartialEq)]
@@ -217,7 +213,7 @@ pub struct ResourceUsage {
     pub thread_errors: u64,
 }
 
-/// Hint that follows a [`Report::ThreadDied`] with `lives_on`.
+/// Hint that follows a [`EventKind::ThreadDied`](crate::EventKind::ThreadDied) with `lives_on`.
 pub const INSTANCE_CONTINUES: &str = "events.run had started this thread; the instance continues, because a server or other threads are still running";
 
 /// A sample of `splay.measure`.
@@ -239,82 +235,6 @@ pub struct ProgramSeed {
     pub bits: u64,
 }
 
-/// Report of a worker to its host. Times are wall-clock (or virtual) time since 1970.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Report {
-    /// The main chunk is about to run.
-    Started { instance: InstanceNumber, at: Duration },
-    /// One line of output, without its newline.
-    Output {
-        instance: InstanceNumber,
-        at: Duration,
-        stream: OutputStream,
-        /// Level of a `splay.log` message: 1 debug, 2 notice, 3 warning, 4 error; 0: none.
-        level: u8,
-        /// Any bytes.
-        line: Vec<u8>,
-    },
-    /// Something didn't go as asked. Unlike a line of output, this is no part of a recording. Instance 0: no
-    /// single one.
-    Departure { instance: InstanceNumber, at: Duration, departure: Box<Departure> },
-    /// A layer is ready, with settings that the worker hasn't reported yet.
-    Layer { instance: InstanceNumber, at: Duration, layer: Box<LayerSettings> },
-    /// A limit of the sandbox has refused something, for the first time in this instance's life.
-    Limit {
-        instance: InstanceNumber,
-        at: Duration,
-        /// Name of the limit: a field of [`splay_model::Limits`].
-        limit: &'static str,
-        allowed: u64,
-        /// Value that the refused request would have reached.
-        reached: u64,
-    },
-    /// An instance that is about to end has seeded `math.random` itself, and has drawn numbers since.
-    Seeded { instance: InstanceNumber, at: Duration, seed: ProgramSeed },
-    /// A thread died of an uncaught error. The instance continues.
-    ThreadDied {
-        instance: InstanceNumber,
-        at: Duration,
-        /// The line of the log, with the thread's name, the message and the traceback.
-        error: String,
-        /// The message alone.
-        message: String,
-        /// The thread was cut because it exceeded its slice.
-        cut: bool,
-        /// It was the thread given to `events.run`, and a server or other threads keep the instance alive.
-        lives_on: bool,
-    },
-    /// Report of `splay.check`.
-    Check { instance: InstanceNumber, at: Duration, check: Box<CheckReport> },
-    /// Samples of all instances since the last such report, in the order of their times.
-    Measured { samples: Vec<Sample> },
-    /// Step of a remote call or of a message, reported only if calls are traced.
-    Call {
-        instance: InstanceNumber,
-        at: Duration,
-        /// Number of the call at this end.
-        number: u64,
-        step: CallStep,
-    },
-    /// Data that the program publishes for plots, read just before the instance ends. Reported only if there
-    /// is some.
-    Viewed { instance: InstanceNumber, at: Duration, view: Box<View> },
-    /// Messages by kind, of the instances that have ended since the last such report. It precedes the end of a worker's last
-    /// instance.
-    Counted { at: Duration, kinds: Vec<(String, MessageCounts)> },
-    /// The traffic of all instances since the last such report.
-    Sent { at: Duration, rows: Vec<SentTraffic> },
-    /// The instance has ended.
-    Ended {
-        instance: InstanceNumber,
-        at: Duration,
-        reason: EndReason,
-        usage: ResourceUsage,
-        /// Digest of what `math.random` gave, unless the compiler was on.
-        drawn: u64,
-    },
-}
-
 /// The messages of one kind that the members of a group have sent. Those that a broken link drops later are subtracted then.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SentTraffic {
@@ -323,32 +243,6 @@ pub struct SentTraffic {
     pub kind: String,
     pub messages: i64,
     pub bytes: i64,
-}
-
-impl Report {
-    /// A warning that the program probably doesn't do what its author means.
-    pub fn warning(instance: InstanceNumber, at: Duration, text: String) -> Report {
-        Report::Departure { instance, at, departure: Box::new(Departure::warning(Cause::Program, text)) }
-    }
-
-    /// The instance that it is about; `None`: several.
-    #[inline]
-    pub fn instance(&self) -> Option<InstanceNumber> {
-        match self {
-            Report::Measured { .. } | Report::Counted { .. } | Report::Sent { .. } => None,
-            Report::Started { instance, .. }
-            | Report::Output { instance, .. }
-            | Report::Limit { instance, .. }
-            | Report::Departure { instance, .. }
-            | Report::Seeded { instance, .. }
-            | Report::Layer { instance, .. }
-            | Report::ThreadDied { instance, .. }
-            | Report::Check { instance, .. }
-            | Report::Viewed { instance, .. }
-            | Report::Call { instance, .. }
-            | Report::Ended { instance, .. } => Some(*instance),
-        }
-    }
 }
 
 /// Traffic that the instances of a worker have sent since it started.

@@ -240,7 +240,7 @@ impl Perfetto {
                 self.life(at, *instance, true)?;
                 self.instant(at, track(instance), "life", "started")
             }
-            EventKind::Output { instance, stream, line } => {
+            EventKind::Output { instance, stream, line, .. } => {
                 let category = if *stream == OutputStream::Err { "err" } else { "out" };
                 self.instant(at, track(instance), category, &String::from_utf8_lossy(line))
             }

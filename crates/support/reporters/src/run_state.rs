@@ -153,15 +153,15 @@ impl RunState {
                 self.entry(*instance).lines += 1;
                 self.lines += 1;
             }
-            EventKind::ThreadDied { instance, reason, lives_on, .. } => {
+            EventKind::ThreadDied { instance, message, lives_on, .. } => {
                 self.check_results.coverage.lose_thread(*instance, *lives_on);
                 self.thread_errors += 1;
                 let entry = self.entry(*instance);
                 entry.thread_errors += 1;
                 entry.lived_on |= lives_on;
-                entry.first_thread_error.get_or_insert_with(|| reason.as_str().into());
+                entry.first_thread_error.get_or_insert_with(|| first_line(message).into());
             }
-            EventKind::Ended { instance, ending, usage } => {
+            EventKind::Ended { instance, ending, usage, .. } => {
                 let is_early = match ending {
                     EndReason::Stopped => self.cause.is_none(),
                     EndReason::Lost => event.at < self.stopped_at,
@@ -219,7 +219,7 @@ impl RunState {
             }
             EventKind::Seeded { instance, seed } => self.seeds.add(*instance, *seed),
             EventKind::Counted { kinds } => self.kinds.add(kinds),
-            EventKind::Layer { layer } => drop(layer::record(&mut self.layers, layer)),
+            EventKind::Layer { layer, .. } => drop(layer::record(&mut self.layers, layer)),
             EventKind::Fault { fault, .. } => self.kinds.add_fault(fault),
             EventKind::Departure { departure, .. } => self.departures.add(departure),
             EventKind::Viewed { view, .. } => {
@@ -458,7 +458,7 @@ mod tests {
 
     fn end(run_state: &mut RunState, instance: u32, ending: EndReason) {
         let usage = ResourceUsage { sent_bytes: 10, ..ResourceUsage::default() };
-        apply(run_state, EventKind::Ended { instance, ending, usage });
+        apply(run_state, EventKind::Ended { instance, ending, usage, drawn: 0 });
     }
 
     #[test]
@@ -512,10 +512,10 @@ mod tests {
     fn remembers_the_first_thread_error() {
         let mut run_state = RunState::new(1);
         for reason in ["a.lua:1: one", "two"] {
-            let (error, reason) = (String::new(), reason.to_owned());
+            let (error, message) = (String::new(), reason.to_owned());
             apply(
                 &mut run_state,
-                EventKind::ThreadDied { instance: 1, error, reason, cut: false, lives_on: true },
+                EventKind::ThreadDied { instance: 1, error, message, cut: false, lives_on: true },
             );
         }
         let (_, entry) = run_state.instances().next().unwrap();

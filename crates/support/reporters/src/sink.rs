@@ -165,7 +165,7 @@ impl RunSink {
     /// Ends the instances whose end the engine can no longer report.
     pub fn end_unfinished(&mut self, ending: &EndReason, at: Duration) {
         for instance in self.state.unfinished() {
-            let what = EventKind::Ended { instance, ending: ending.clone(), usage: ResourceUsage::default() };
+            let what = EventKind::Ended { instance, ending: ending.clone(), usage: ResourceUsage::default(), drawn: 0 };
             self.publish(&Event { at, what });
         }
     }

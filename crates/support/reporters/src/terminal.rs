@@ -396,13 +396,13 @@ impl Reporter for Terminal {
         let at = event.at;
         let verbose = self.style.verbosity == Verbosity::Verbose;
         match &event.what {
-            EventKind::Output { instance, stream, line } => {
+            EventKind::Output { instance, stream, line, .. } => {
                 if self.style.verbosity >= Verbosity::Normal && self.shows(*instance) {
                     self.shared_line(*stream, *instance, at, line, None)?;
                 }
             }
-            EventKind::ThreadDied { instance, error, reason, lives_on, .. }
-                if self.shows(*instance) && self.prints_error(*instance, reason) =>
+            EventKind::ThreadDied { instance, error, message, lives_on, .. }
+                if self.shows(*instance) && self.prints_error(*instance, crate::run_state::first_line(message)) =>
             {
                 for line in thread_error(error).lines() {
                     self.line(OutputStream::Err, *instance, at, line.as_bytes(), Some(AnsiColor::Red))?;

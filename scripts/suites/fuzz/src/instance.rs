@@ -6,7 +6,7 @@ use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::time::Duration;
 
-use splay_runtime::host::Report;
+use splay_runtime::host::{Event, EventKind};
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
 use splay_simulator::{Simulation, SimulationConfig};
@@ -20,10 +20,10 @@ thread_local! {
 fn start(shares_lua_state: bool) -> Simulation {
     let program =
         Program::from_source("targets.lua", include_bytes!("targets.lua"), None).expect("it is Lua");
-    let sink = |report| match report {
-        Report::Output { line, .. } if line.starts_with(b"passed") => RESULT.set(Some(line)),
-        Report::ThreadDied { error, .. } if error.contains("targets.lua") => panic!("{error}"),
-        Report::Ended { reason, .. } => panic!("the instance has ended: {reason:?}"),
+    let sink = |report| match report.what {
+        EventKind::Output { line, .. } if line.starts_with(b"passed") => RESULT.set(Some(line)),
+        EventKind::ThreadDied { error, .. } if error.contains("targets.lua") => panic!("{error}"),
+        EventKind::Ended { ending: reason, .. } => panic!("the instance has ended: {reason:?}"),
         _ => {}
     };
     let config =

@@ -25,7 +25,7 @@ use serde::de::IgnoredAny;
 use splay_common::failure::{Failure, STATUS_DIFFERS, STATUS_INTERRUPTED, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_model::quantity::{duration, duration_text};
-use splay_report::{CheckReport, Report};
+use splay_report::{CheckReport, Event, EventKind};
 use splay_reporters::instance_set::InstanceSet;
 use splay_simulator::recording::{EntryKind, Recorder};
 use splay_viewer::{PageHead, write_page};
@@ -248,7 +248,7 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let limit = setup.limit();
     let mut is_violated = false;
     let (mut simulation, scratch) = setup.begin(move |report| {
-        if let Report::Check { check, .. } = report
+        if let EventKind::Checked { check, .. } = &report.what
             && let CheckReport::Violated { name, message, .. } = *check
             && !is_violated
         {

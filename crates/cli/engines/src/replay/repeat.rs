@@ -10,7 +10,6 @@ use splay_common::failure::Failure;
 use splay_report::event::{Event, StopCause};
 use splay_reporters::RunSink;
 use splay_reporters::run_state::RunState;
-use splay_runtime::host::Report;
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
@@ -36,7 +35,7 @@ pub struct RepeatedRun {
 /// A simulation at its start, with a folder for the files of its instances.
 pub struct StartedRun {
     pub simulation: Simulation,
-    reports: Rc<RefCell<VecDeque<Report>>>,
+    reports: Rc<RefCell<VecDeque<Event>>>,
     _files: InstanceFolders,
 }
 
@@ -68,7 +67,7 @@ impl StartedRun {
             .reports
             .take()
             .into_iter()
-            .map(|report| Event::from_report(sources.annotate_report(report), EPOCH));
+            .map(|report| sources.annotate_report(report).for_reporters(EPOCH));
         let mut events: Vec<Event> = scenario.chain(reports).collect();
         events.sort_by_key(|event| event.at);
         events

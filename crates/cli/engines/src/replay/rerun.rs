@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use splay_common::failure::{Failure, print_status};
 use splay_common::temporary::TemporaryFolder;
-use splay_runtime::host::Report;
+use splay_runtime::host::Event;
 use splay_runtime::program::Program;
 use splay_simulator::Simulation;
 use splay_simulator::recording::difference::Difference;
@@ -83,7 +83,7 @@ impl Setup {
     /// Creates the simulation at its start.
     pub(super) fn begin(
         &self,
-        sink: impl FnMut(Report) + 'static,
+        sink: impl FnMut(Event) + 'static,
     ) -> Result<(Simulation, InstanceFolders), Failure> {
         let files = InstanceFolders::temporary("replay")?;
         let configure = || {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use splay_common::failure::Failure;
 use splay_drivers::driver::Step;
 use splay_model::message_kind;
-use splay_runtime::host::Report;
+use splay_runtime::host::{Event, EventKind};
 use splay_simulator::Simulation;
 use splay_simulator::dissect::calls::Calls;
 use splay_simulator::observer::{Observation, Packet};
@@ -135,7 +135,7 @@ impl Stepper {
         let (cancellation, interruption) = (self.cancellation.clone(), self.interruption.clone());
         self.cancellation.set_target(None);
         self.run = Some(self.setup.begin(move |report| {
-            if let Report::Departure { departure, .. } = report
+            if let EventKind::Departure { departure, .. } = &report.what
                 && cancellation.has_halted_run()
             {
                 interruption.replace(Some(departure.to_string()));

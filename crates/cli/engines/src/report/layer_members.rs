@@ -61,7 +61,7 @@ impl OverlapCheck {
 impl Watcher for OverlapCheck {
     fn watch(&mut self, event: &Event) -> Vec<Departure> {
         match &event.what {
-            EventKind::Layer { layer } => Vec::from_iter(self.add(layer)),
+            EventKind::Layer { layer, .. } => Vec::from_iter(self.add(layer)),
             _ => Vec::new(),
         }
     }

@@ -8,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 use splay_common::excerpt::excerpt;
 use splay_common::hints::{runtime_hint, syntax_hint};
 use splay_common::snapshot;
-use splay_report::{EndReason, Report};
+use splay_report::{EndReason, Event, EventKind};
 use splay_runtime::program::Program;
 use splay_runtime::registry::sources;
 use splay_runtime::vm::error_names;
@@ -41,13 +41,13 @@ impl ProgramSources {
     }
 
     /// Adds source lines to the error in a report, if it has one.
-    pub fn annotate_report(&self, mut report: Report) -> Report {
-        if let Report::ThreadDied { error, .. } | Report::Ended { reason: EndReason::Error(error), .. } =
-            &mut report
+    pub fn annotate_report(&self, mut report: Event) -> Event {
+        if let EventKind::ThreadDied { error, .. } | EventKind::Ended { ending: EndReason::Error(error), .. } =
+            &mut report.what
         {
             *error = self.annotate(error);
         }
-        if let Report::ThreadDied { message, .. } = &mut report {
+        if let EventKind::ThreadDied { message, .. } = &mut report.what {
             *message = error_names::with_paths(message);
         }
         report

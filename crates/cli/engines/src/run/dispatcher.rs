@@ -100,7 +100,7 @@ impl Dispatcher {
         match input {
             DispatcherInput::Report(report) => {
                 let report = self.plan.sources.annotate_report(report);
-                self.sink.publish(&Event::from_report(report, self.plan.start));
+                self.sink.publish(&report.for_reporters(self.plan.start));
             }
             DispatcherInput::Scenario(report) => self.sink.publish(&report.into()),
             DispatcherInput::Interrupt => match self.phase {
@@ -148,7 +148,7 @@ impl Dispatcher {
 
 #[cfg(test)]
 mod tests {
-    use splay_report::{Report, ResourceUsage};
+    use splay_report::{Event, ResourceUsage};
     use splay_reporters::run_state::RunState;
 
     use super::*;
@@ -163,13 +163,13 @@ mod tests {
 
     fn start_both(run: &mut Dispatcher) {
         for instance in [1, 2] {
-            run.on_input(DispatcherInput::Report(Report::Started { instance, at: S(1000) }), S(0));
+            run.on_input(DispatcherInput::Report(Event { at: S(1000), what: EventKind::Started { instance } }), S(0));
         }
     }
 
     fn end(instance: u32) -> DispatcherInput {
         let (reason, usage) = (EndReason::Finished, ResourceUsage::default());
-        DispatcherInput::Report(Report::Ended { instance, at: S(1001), reason, usage, drawn: 0 })
+        DispatcherInput::Report(Event { at: S(1001), what: EventKind::Ended { instance, ending: reason, usage, drawn: 0 } })
     }
 
     #[test]

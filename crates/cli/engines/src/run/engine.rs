@@ -16,7 +16,7 @@ use splay_common::failure::Failure;
 use splay_drivers::emulation::JobTraffic;
 use splay_drivers::real::{Boundary, Waker};
 use splay_model::{Job, NodeLists};
-use splay_runtime::host::{InstanceConfig, InstanceNumber, Report, WorkerConfig};
+use splay_runtime::host::{InstanceConfig, InstanceNumber, Event, WorkerConfig};
 use splay_runtime::vm::Interrupter;
 use splay_runtime::worker::{self, NewWorker, StepResult, Worker, WorkerActivity, WorkerLoad};
 
@@ -149,7 +149,7 @@ impl Engine {
     }
 }
 
-fn reports_to(report_sink: Arc<ReportSink>, targets: Option<Arc<FaultTargets>>) -> Box<dyn FnMut(Report)> {
+fn reports_to(report_sink: Arc<ReportSink>, targets: Option<Arc<FaultTargets>>) -> Box<dyn FnMut(Event)> {
     Box::new(move |report| {
         if let Some(targets) = &targets {
             targets.update(&report);

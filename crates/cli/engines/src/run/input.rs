@@ -1,11 +1,11 @@
 //! Inputs of the dispatcher: reports of workers, and signals.
 
 use splay_model::scenario::ScenarioReport;
-use splay_runtime::host::Report;
+use splay_runtime::host::Event;
 
 #[derive(Debug)]
 pub enum DispatcherInput {
-    Report(Report),
+    Report(Event),
     /// A worker has executed churn or a fault.
     Scenario(ScenarioReport),
     /// A worker has ended: it has no instances left, or it failed.

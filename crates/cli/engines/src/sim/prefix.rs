@@ -19,7 +19,7 @@ use splay_common::pool::{end_with_parent, write_line};
 use splay_drivers::system::memory::own_memory;
 use splay_model::scenario::{FaultPlan, ScenarioReport};
 use splay_runtime::fork::descriptors::replace_descriptor;
-use splay_runtime::host::{CheckReport, Report};
+use splay_runtime::host::{CheckReport, Event, EventKind};
 use splay_simulator::Simulation;
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
@@ -63,7 +63,7 @@ struct Prefix {
     files: InstanceFolders,
     reports: ReportQueue,
     /// Everything that was reported, in the portions in which a run from the start handles it.
-    reported: Vec<(Vec<ScenarioReport>, VecDeque<Report>)>,
+    reported: Vec<(Vec<ScenarioReport>, VecDeque<Event>)>,
     report_count: usize,
 }
 
@@ -177,11 +177,11 @@ impl Prefix {
         let reports = std::mem::take(&mut *self.reports.lock().unwrap_or_else(PoisonError::into_inner));
         let scenario = self.simulation.take_scenario_reports();
         for report in &reports {
-            self.report_count += match report {
-                Report::Check { check, .. } if matches!(**check, CheckReport::Violated { .. }) => {
+            self.report_count += match report.what {
+                EventKind::Checked { check, .. } if matches!(**check, CheckReport::Violated { .. }) => {
                     return false;
                 }
-                Report::Measured { samples } => samples.len(),
+                EventKind::Measured { samples } => samples.len(),
                 _ => 1,
             };
         }

@@ -18,7 +18,6 @@ use splay_reporters::RunSink;
 use splay_reporters::counters::{Counters, Totals};
 use splay_reporters::results::{Results, WriteError};
 use splay_reporters::run_state::RunState;
-use splay_runtime::host::Report;
 use splay_runtime::worker::WorkerLoad;
 use splay_simulator::simulation::Sample;
 use splay_simulator::{EPOCH, Simulation};
@@ -60,10 +59,10 @@ pub struct SimulationFile {
 pub const SIMULATION: &str = "simulation.json";
 
 /// Reports of the instances that have not been handled.
-pub type ReportQueue = Arc<Mutex<VecDeque<Report>>>;
+pub type ReportQueue = Arc<Mutex<VecDeque<Event>>>;
 
 /// Returns a function that appends reports to a queue.
-pub fn append_to(reports: &ReportQueue) -> impl FnMut(Report) + 'static {
+pub fn append_to(reports: &ReportQueue) -> impl FnMut(Event) + 'static {
     let reports = reports.clone();
     move |report| reports.lock().unwrap_or_else(PoisonError::into_inner).push_back(report)
 }
@@ -134,7 +133,7 @@ impl RunReporter {
     }
 
     /// Takes over the queue of a simulation that has begun, and handles what it has reported so far.
-    pub fn catch_up(&mut self, queue: ReportQueue, reported: Vec<(Vec<ScenarioReport>, VecDeque<Report>)>) {
+    pub fn catch_up(&mut self, queue: ReportQueue, reported: Vec<(Vec<ScenarioReport>, VecDeque<Event>)>) {
         self.reports = queue;
         for (scenario, reports) in reported {
             *self.reports.lock().unwrap_or_else(PoisonError::into_inner) = reports;
@@ -172,7 +171,7 @@ impl RunReporter {
         let mut scenario = scenario.into_iter().peekable();
         loop {
             let report = self.reports.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
-            let event = report.map(|report| Event::from_report(self.sources.annotate_report(report), EPOCH));
+            let event = report.map(|report| self.sources.annotate_report(report).for_reporters(EPOCH));
             // Churn and faults come before the events that they cause.
             let until = event.as_ref().map_or(Duration::MAX, |event| event.at);
             while let Some(report) = scenario.next_if(|report| report.at <= until) {

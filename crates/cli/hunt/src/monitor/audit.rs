@@ -7,7 +7,6 @@ use splay_model::scenario::ScenarioReport;
 use splay_report::event::{Event, EventKind};
 use splay_reporters::kinds::MessageKinds;
 use splay_reporters::script_audit::ScriptAudit;
-use splay_runtime::host::Report;
 use splay_simulator::EPOCH;
 
 pub struct RunAudit {
@@ -30,12 +29,12 @@ impl RunAudit {
         self.events.push(event);
     }
 
-    pub fn add_report(&mut self, report: &Report) {
-        match report {
-            Report::Started { .. } | Report::Ended { .. } => {
-                self.events.push(Event::from_report(report.clone(), EPOCH));
+    pub fn add_report(&mut self, report: &Event) {
+        match &report.what {
+            EventKind::Started { .. } | EventKind::Ended { .. } => {
+                self.events.push(report.clone().for_reporters(EPOCH));
             }
-            Report::Counted { kinds, .. } => self.kinds.add(kinds),
+            EventKind::Counted { kinds, .. } => self.kinds.add(kinds),
             _ => {}
         }
     }

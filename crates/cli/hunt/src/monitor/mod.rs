@@ -24,7 +24,7 @@ use splay_reporters::reporter::Watcher;
 use splay_reporters::script_audit::ScriptAudit;
 use splay_reporters::seeds::ProgramSeeds;
 use splay_reporters::warnings::Departures;
-use splay_runtime::host::{CheckReport, EndReason, NO_FAILURE, Report};
+use splay_runtime::host::{CheckReport, EndReason, NO_FAILURE, Event, EventKind};
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation, SimulationConfig};
@@ -139,7 +139,7 @@ impl RunMonitor {
     fn advance(
         &mut self,
         simulation: &mut Simulation,
-        reports: &RefCell<VecDeque<Report>>,
+        reports: &RefCell<VecDeque<Event>>,
         limit: Duration,
     ) -> Result<bool, Failure> {
         let progress = if simulation.unstarted() > 0 {
@@ -219,7 +219,7 @@ impl RunMonitor {
     }
 
     /// Takes the new reports into account; returns whether the run is over.
-    fn take_reports(&mut self, simulation: &mut Simulation, reports: &RefCell<VecDeque<Report>>) -> bool {
+    fn take_reports(&mut self, simulation: &mut Simulation, reports: &RefCell<VecDeque<Event>>) -> bool {
         let population = simulation.instances();
         for change in simulation.take_scenario_reports() {
             if let Some(audit) = &mut self.audit {
@@ -296,35 +296,36 @@ impl RunMonitor {
         }
     }
 
-    fn apply(&mut self, report: Report) {
+    fn apply(&mut self, report: Event) {
         let since = |at: Duration| at.saturating_sub(EPOCH);
+        let at = report.at;
         let coverage = &mut self.check_results.coverage;
-        match &report {
-            Report::Started { instance, .. } => coverage.start(*instance),
-            Report::ThreadDied { instance, lives_on, .. } => coverage.lose_thread(*instance, *lives_on),
-            Report::Ended { instance, at, reason, usage, .. } => {
-                coverage.end(since(*at), *instance, reason, usage, *reason == EndReason::Stopped);
+        match &report.what {
+            EventKind::Started { instance, .. } => coverage.start(*instance),
+            EventKind::ThreadDied { instance, lives_on, .. } => coverage.lose_thread(*instance, *lives_on),
+            EventKind::Ended { instance, ending: reason, usage, .. } => {
+                coverage.end(since(at), *instance, reason, usage, *reason == EndReason::Stopped);
             }
             _ => {}
         }
-        let is_exit = matches!(report, Report::Ended { reason: EndReason::Exit(_), .. });
-        let (at, instance, what) = match report {
-            Report::Check { instance, at, check } => return self.check(since(at), instance, *check),
-            Report::Departure { departure, .. } if departure.kind == DepartureKind::Threshold => {
+        let is_exit = matches!(report.what, EventKind::Ended { ending: EndReason::Exit(_), .. });
+        let (instance, what) = match report.what {
+            EventKind::Checked { instance, check } => return self.check(since(at), instance, *check),
+            EventKind::Departure { departure, .. } if departure.kind == DepartureKind::Threshold => {
                 return self.thresholds.push(departure.to_string());
             }
-            Report::Departure { departure, .. } => return self.departures.add(&departure),
-            Report::Limit { limit, allowed, .. } => {
+            EventKind::Departure { departure, .. } => return self.departures.add(&departure),
+            EventKind::Limit { limit, allowed, .. } => {
                 return self.departures.add(&Departure::of_limit(limit, allowed));
             }
-            Report::Seeded { instance, seed, .. } => return self.seeds.add(instance, seed),
-            Report::ThreadDied { instance, at, message, .. } => (at, instance, message),
-            Report::Ended { instance, at, reason, .. } => match reason {
+            EventKind::Seeded { instance, seed, .. } => return self.seeds.add(instance, seed),
+            EventKind::ThreadDied { instance, message, .. } => (instance, message),
+            EventKind::Ended { instance, ending: reason, .. } => match reason {
                 EndReason::Exit(status) if status != 0 => {
-                    (at, instance, format!("exited with status {status}"))
+                    (instance, format!("exited with status {status}"))
                 }
-                EndReason::Error(error) => (at, instance, error),
-                EndReason::Memory => (at, instance, "asked for more memory than its limit".to_owned()),
+                EndReason::Error(error) => (instance, error),
+                EndReason::Memory => (instance, "asked for more memory than its limit".to_owned()),
                 EndReason::Exit(_) | EndReason::Finished => return self.finished += 1,
                 EndReason::Stopped | EndReason::Lost => return,
             },

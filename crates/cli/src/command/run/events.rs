@@ -12,7 +12,7 @@ use splay_report::event::{Event, EventKind, StopCause};
 use splay_report::{EndReason, MessageCounts, OutputStream, ProgramSeed, ResourceUsage, Sample, SentTraffic};
 use splay_reporters::conditions::departure_of_note;
 use splay_reporters::job_checks::check_report;
-use splay_reporters::run_state::{JobOutcome, first_line};
+use splay_reporters::run_state::JobOutcome;
 
 pub struct Translator {
     /// Start of the job, in seconds since 1970.
@@ -52,7 +52,7 @@ impl Translator {
                 let own_end = own_end.unwrap_or(ending.into());
                 let (ending, usage) = (end_reason(own_end, detail), usage_of(usage.unwrap_or_default()));
                 kinds.extend(self.churn_event(position, step, late_ms, false));
-                kinds.push(EventKind::Ended { instance: position, ending, usage });
+                kinds.push(EventKind::Ended { instance: position, ending, usage, drawn: 0 });
             }
             JobEventKind::State { state: JobState::Stopping, why } if why.starts_with(TIME_LIMIT) => {
                 // The machines stop on time even if the controller is suspended.
@@ -112,7 +112,7 @@ impl Translator {
             ReportKind::Output { text, .. } if instance == 0 => {
                 departed(0, Departure::warning(Cause::Unknown, text))
             }
-            ReportKind::Layer { layer } => EventKind::Layer { layer: Box::new(layer) },
+            ReportKind::Layer { layer } => EventKind::Layer { instance, layer: Box::new(layer) },
             ReportKind::OnLinks { kind, messages } => EventKind::Counted {
                 kinds: vec![(kind, MessageCounts { on_links: messages, ..MessageCounts::default() })],
             },
@@ -130,12 +130,12 @@ impl Translator {
             ReportKind::Output { kind, text } => {
                 let stream =
                     if kind == "err" || kind == "system" { OutputStream::Err } else { OutputStream::Out };
-                EventKind::Output { instance, stream, line: text.into_bytes() }
+                EventKind::Output { instance, stream, level: 0, line: text.into_bytes() }
             }
             ReportKind::ThreadDied { error, message, cut, lives_on } => EventKind::ThreadDied {
                 instance,
                 error,
-                reason: first_line(&message).to_owned(),
+                message,
                 cut,
                 lives_on,
             },

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use splay_model::seed::SplitMix64;
 
 use super::clock_seed::is_from_clock;
-use crate::host::{ProgramSeed, Report};
+use crate::host::{ProgramSeed, Event, EventKind};
 use crate::native;
 use crate::vm::raw::layout::RandomState;
 use crate::vm::{Ctx, LuaType, NativeError, NativeFunction, REGISTRY, Return, Stack};
@@ -171,7 +171,7 @@ pub(crate) fn report_seed(cx: &Ctx) {
     };
     if state != state_of_instance(cx, cx.main_stack()) {
         let at = cx.driver().wall();
-        cx.report(Report::Seeded { instance: cx.number(), at, seed });
+        cx.report(Event { at, what: EventKind::Seeded { instance: cx.number(), seed } });
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 use splay_scheduler::threads::ThreadId;
 
-use crate::host::{CheckKind, CheckReport, CheckStage, CoverageReport, Report};
+use crate::host::{CheckKind, CheckReport, CheckStage, CoverageReport, Event, EventKind};
 use crate::vm::Ctx;
 
 /// The names are outside the instances' memory limits. The stages of further checks are reported every time.
@@ -112,7 +112,7 @@ impl Ctx {
             *message = crate::vm::error_names::with_paths(message);
         }
         let (instance, at) = (self.number(), self.driver().wall());
-        self.report(Report::Check { instance, at, check: Box::new(check) });
+        self.report(Event { at, what: EventKind::Checked { instance, check: Box::new(check) } });
     }
 
     pub(crate) fn report_coverage(&self, report: CoverageReport) {
@@ -123,7 +123,7 @@ impl Ctx {
     pub(crate) fn report_coverage_even_if_killed(&self, report: CoverageReport) {
         let (instance, at) = (self.number(), self.driver().wall());
         let check = Box::new(CheckReport::Coverage(report));
-        (self.setup.sink.borrow_mut())(Report::Check { instance, at, check });
+        (self.setup.sink.borrow_mut())(Event { at, what: EventKind::Checked { instance, check } });
     }
 
     /// Reports the stage of a check, unless that is no news.

@@ -17,7 +17,7 @@ use splay_model::processor::CpuModel;
 use super::checks::CheckTotals;
 use super::layers::LayerTotals;
 use super::traffic::TrafficTable;
-use crate::host::{Report, Sample, SentTraffic};
+use crate::host::{Event, EventKind, Sample, SentTraffic};
 use crate::vm::WorkerActivity;
 use crate::vm::inspection::observation::Observation;
 use crate::vm::raw::node_value::HostTable;
@@ -135,12 +135,12 @@ impl WorkerTotals {
         &self,
         at: Duration,
         driver: &mut dyn Driver,
-        sink: &mut dyn FnMut(Report),
+        sink: &mut dyn FnMut(Event),
     ) {
         self.report_traffic(at, driver, sink);
         let kinds = self.kinds.borrow_mut().take_counts();
         if !kinds.is_empty() {
-            sink(Report::Counted { at, kinds });
+            sink(Event { at, what: EventKind::Counted { kinds } });
         }
     }
 
@@ -153,7 +153,7 @@ impl WorkerTotals {
     }
 
     /// Reports what the instances have sent, and what the driver has dropped.
-    pub(crate) fn report_traffic(&self, at: Duration, driver: &mut dyn Driver, sink: &mut dyn FnMut(Report)) {
+    pub(crate) fn report_traffic(&self, at: Duration, driver: &mut dyn Driver, sink: &mut dyn FnMut(Event)) {
         let (mut rows, drops) = (self.traffic.borrow_mut().take(&self.kinds.borrow()), driver.take_drops());
         for (cause, packets) in drops.iter() {
             rows.push(SentTraffic {
@@ -165,22 +165,22 @@ impl WorkerTotals {
         }
         for text in drops.iter().filter_map(|(cause, _)| cause.warning()).chain(driver.warnings()) {
             if self.is_new_topic(text) {
-                sink(Report::warning(0, at, text.to_owned()));
+                sink(Event::warning(0, at, text.to_owned()));
             }
         }
         if driver.has_ignored_outsiders() && self.is_new_topic(IGNORED_OUTSIDERS) {
             let departure = Box::new(Departure::note(Cause::Request, IGNORED_OUTSIDERS));
-            sink(Report::Departure { instance: 0, at, departure });
+            sink(Event { at, what: EventKind::Departure { instance: 0, departure } });
         }
         if !rows.is_empty() {
-            sink(Report::Sent { at, rows });
+            sink(Event { at, what: EventKind::Sent { rows } });
         }
     }
 
-    pub fn report_samples(&self, sink: &mut dyn FnMut(Report)) {
+    pub fn report_samples(&self, sink: &mut dyn FnMut(Event)) {
         let samples = self.samples.take();
-        if !samples.is_empty() {
-            sink(Report::Measured { samples });
+        if let Some(&Sample { at, .. }) = samples.last() {
+            sink(Event { at, what: EventKind::Measured { samples } });
         }
     }
 }

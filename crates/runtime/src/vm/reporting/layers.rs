@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use splay_model::layer::{self, LayerSettings};
 
-use crate::host::Report;
+use crate::host::{Event, EventKind};
 use crate::vm::Ctx;
 
 /// The texts are outside the instances' memory limits.
@@ -23,7 +23,7 @@ impl Ctx {
     pub(crate) fn report_layer(&self, layer: LayerSettings) {
         if layer::record(&mut self.totals.layers.recorded.borrow_mut(), &layer) {
             let (instance, at) = (self.number(), self.driver().wall());
-            self.report(Report::Layer { instance, at, layer: Box::new(layer) });
+            self.report(Event { at, what: EventKind::Layer { instance, layer: Box::new(layer) } });
         }
     }
 
@@ -32,7 +32,7 @@ impl Ctx {
         let mut warnings = self.totals.layers.warnings.borrow_mut();
         if warnings.len() < MAX_WARNINGS && warnings.insert(text.clone()) {
             let (instance, at) = (self.number(), self.driver().wall());
-            self.report(Report::warning(instance, at, text));
+            self.report(Event::warning(instance, at, text));
         }
     }
 }

@@ -3,7 +3,7 @@
 use splay_drivers::system::file_system::FileSystem;
 use splay_model::departure::{Cause, Departure};
 
-use crate::host::{CallStep, OutputStream, Report, Sample};
+use crate::host::{CallStep, OutputStream, Event, EventKind, Sample};
 use crate::vm::ctx::Ctx;
 use crate::vm::running::spending::HeldOutput;
 
@@ -20,7 +20,7 @@ impl Ctx {
     }
 
     /// Sends a report to the host.
-    pub fn report(&self, report: Report) {
+    pub fn report(&self, report: Event) {
         if !self.is_muted() {
             (self.setup.sink.borrow_mut())(report);
         }
@@ -37,7 +37,7 @@ impl Ctx {
     pub fn depart(&self, topic: &str, departure: impl FnOnce() -> Departure) {
         if self.totals.is_new_topic(topic) {
             let (instance, at) = (self.number, self.driver.borrow().wall());
-            self.report(Report::Departure { instance, at, departure: Box::new(departure()) });
+            self.report(Event { at, what: EventKind::Departure { instance, departure: Box::new(departure()) } });
         }
     }
 
@@ -55,7 +55,7 @@ impl Ctx {
     /// Reports a step of a remote call if calls are traced.
     pub fn report_call(&self, number: u64, step: CallStep) {
         let (instance, at) = (self.number, self.driver.borrow().wall());
-        self.report(Report::Call { instance, at, number, step });
+        self.report(Event { at, what: EventKind::Call { instance, number, step } });
     }
 
     /// Adds a sample to those that the worker reports together.
@@ -113,7 +113,7 @@ impl Ctx {
             return self.hold(HeldOutput::Line { stream, level, line });
         }
         let (instance, at) = (self.number, self.driver.borrow().wall());
-        self.report(Report::Output { instance, at, stream, level, line });
+        self.report(Event { at, what: EventKind::Output { instance, stream, level, line } });
     }
 
     /// Reports that a limit refused something. Reports each limit once, because programs may retry without
@@ -125,7 +125,7 @@ impl Ctx {
         }
         self.rare().reported_limits.borrow_mut().push(limit);
         let (instance, at) = (self.number, self.driver.borrow().wall());
-        self.report(Report::Limit { instance, at, limit, allowed, reached });
+        self.report(Event { at, what: EventKind::Limit { instance, limit, allowed, reached } });
     }
 
     /// Reports output without a final newline.

@@ -16,7 +16,7 @@ use splay_scheduler::processor::{Cost, Done, Processor, SpendNumber};
 use splay_scheduler::threads::ThreadId;
 
 use super::steps::Effect;
-use crate::host::{OutputStream, Report, Sample};
+use crate::host::{OutputStream, Event, EventKind, Sample};
 use crate::vm::ctx::Running;
 use crate::vm::{Ctx, Instance};
 
@@ -273,7 +273,7 @@ impl Ctx {
         for output in held {
             match output {
                 HeldOutput::Line { stream, level, line } => {
-                    self.report(Report::Output { instance, at, stream, level, line });
+                    self.report(Event { at, what: EventKind::Output { instance, stream, level, line } });
                 }
                 HeldOutput::Sample(sample) => self.collect_sample(Sample { at, ..sample }),
             }
