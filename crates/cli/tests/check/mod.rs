@@ -56,8 +56,7 @@ fn every_kind_of_finding_has_a_file() {
 #[test]
 #[ignore = "full tier: slow"]
 fn nothing_is_found_in_the_projects_own_programs() {
-    let words =
-        ["apps", "lualib", "crates/services", "docs", "crates/cli/templates", "scripts"];
+    let words = ["apps", "lualib", "crates/services", "docs", "crates/cli/templates", "scripts"];
     let outcome = check(&here("../.."), &words);
     assert_eq!(outcome.out.lines().count(), 1, "{}", outcome.out);
     // These get some of their names from code that they load at run time.

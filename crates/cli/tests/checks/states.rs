@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::support::{Outcome, Workspace};
+use crate::support::{Workspace, splay};
 
 const HEAD: &str = "require 'splay.base' local check, proof = require 'splay.check', require 'splay.proof'\n";
 
@@ -17,10 +17,6 @@ const MIXED: &str = "local round = 0
 
 fn workspace(body: &str) -> Workspace {
     Workspace::with(&format!("{HEAD}{body}"))
-}
-
-fn splay(workspace: &Workspace, line: &str) -> Outcome {
-    Outcome::of(workspace.splay(&line.split(' ').collect::<Vec<_>>()))
 }
 
 /// The checks in a JSON text, as `name: state (gap)`.

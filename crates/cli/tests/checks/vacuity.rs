@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 use splay_model::seed::SplitMix64;
 
-use crate::support::{Outcome, Workspace};
+use crate::support::{Outcome, Workspace, splay};
 
 const KINDS: [&str; 8] = ["always", "eventually", "global", "goal", "converges", "set", "counter", "history"];
 const STORE: &str = include_str!("vacuity/store.lua");
@@ -14,10 +14,6 @@ const HEAD: &str = "require 'splay.base' local check = require 'splay.check'\n";
 fn seeds(count: u64) -> std::ops::Range<u64> {
     let first = std::env::var("SPLAY_EVIDENCE_SEED").map_or(1, |seed| seed.parse().unwrap());
     first..first + count
-}
-
-fn splay(workspace: &Workspace, line: &str) -> Outcome {
-    Outcome::of(workspace.splay(&line.split_whitespace().collect::<Vec<_>>()))
 }
 
 /// Simulates the store, and returns its check. The test's output has the command that repeats the run.

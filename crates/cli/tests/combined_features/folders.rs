@@ -8,10 +8,10 @@ fn staleness(source: &str) -> [bool; 3] {
     std::fs::create_dir(workspace.path().join("data")).expect("a new folder");
     workspace.write("data/a.txt", "1");
     workspace.write("e.toml", "app = 'app.lua'");
-    splay(&workspace, "experiment run e.toml", &[]).ended(0);
+    splay_with(&workspace, "experiment run e.toml", &[]).ended(0);
     ["unrelated", "data/a.txt", "data/b.txt"].map(|name| {
         workspace.write(name, "2");
-        splay(&workspace, "experiment run e.toml", &[]).ended(0).err.contains("out of date")
+        splay_with(&workspace, "experiment run e.toml", &[]).ended(0).err.contains("out of date")
     })
 }
 

@@ -36,11 +36,11 @@ fn check_engine(engine: &str, tolerance: f64) {
     write("0s");
     match engine {
         "testbed" => inside(&workspace, 2, "splay experiment run e.toml").ended(0),
-        _ => splay(&workspace, "experiment run e.toml", &[]).ended(0),
+        _ => splay_with(&workspace, "experiment run e.toml", &[]).ended(0),
     };
     let whole = read();
     write("3.5s");
-    splay(&workspace, "experiment show e.toml", &[]).ended(0);
+    splay_with(&workspace, "experiment show e.toml", &[]).ended(0);
     let warmed = read();
     let mut unpack = Command::new("gzip");
     unpack.arg("-dc").arg(workspace.path().join("runs/experiments/e/counters.csv.gz"));
@@ -129,13 +129,13 @@ fn the_throughput_is_that_of_the_service_while_it_has_load() {
         end)"#,
     );
     workspace.write("e.toml", "app = 'app.lua'\nwarm_up = '2s'\ngroups = { near = 1, far = 3 }");
-    splay(&workspace, "experiment run e.toml", &[]).ended(0);
+    splay_with(&workspace, "experiment run e.toml", &[]).ended(0);
     let run = &rows(&workspace.read("runs/experiments/e/runs.csv"))[0];
     assert_eq!(
         ["throughput", "far/throughput", "throughput.count"].map(|name| number(run, name)),
         [32.0, 24.0, 8.0]
     );
-    let printed = splay(&workspace, "sim app.lua -n 4", &[]).ended(0).err;
+    let printed = splay_with(&workspace, "sim app.lua -n 4", &[]).ended(0).err;
     let printed = printed.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(
         printed.contains("throughput 9 32 32 32 32") && printed.contains("latency 320 0.125"),
@@ -168,7 +168,7 @@ fn a_workload_ends_only_by_its_program() {
         ));
         workspace.write("faults", faults);
         workspace.write("e.toml", "app = 'app.lua'\ninstances = 3\nfor = '11s'\nfaults = 'faults'");
-        splay(&workspace, "experiment run e.toml", &[]).ended(0);
+        splay_with(&workspace, "experiment run e.toml", &[]).ended(0);
         let table = workspace.read("runs/experiments/e/runs.csv");
         let values = ["throughput", "throughput.count", "latency"].map(|name| number(&rows(&table)[0], name));
         assert_eq!(values[..2], [throughput, seconds], "{before}{after} {faults}");
@@ -195,7 +195,7 @@ fn messages_in_the_queue_of_a_crashed_sender_are_no_traffic() {
         "e.toml",
         "app = 'app.lua'\ninstances = 2\nfor = '2s'\nfaults = 'faults'\nbandwidth = '8Mbps'",
     );
-    splay(&workspace, "experiment run e.toml", &[]).ended(0);
+    splay_with(&workspace, "experiment run e.toml", &[]).ended(0);
     let run = &rows(&workspace.read("runs/experiments/e/runs.csv"))[0];
     let [of_kind, of_sockets] = ["bytes:part", "bytes"].map(|name| number(run, name));
     assert!((of_kind - of_sockets).abs() < 10_000.0, "{of_kind} of {of_sockets}");
@@ -210,7 +210,7 @@ fn throughputs_add_up_under_crashes() {
     let keys = "for = '10s'\nfaults = 'crashes'\ngroups = { a = 1, b = 1 }";
     workspace
         .write("e.toml", &format!("app = 'app.lua'\n{keys}\n[[plot]]\ncdf = ['a/latency', 'b/latency']"));
-    splay(&workspace, "experiment run e.toml", &[]).ended(0);
+    splay_with(&workspace, "experiment run e.toml", &[]).ended(0);
     let run = &rows(&workspace.read("runs/experiments/e/runs.csv"))[0];
     assert_eq!(
         ["a/throughput", "b/throughput", "throughput"].map(|name| number(run, name)),
@@ -230,7 +230,7 @@ fn a_message_that_never_leaves_is_no_traffic() {
         "app = 'app.lua'\ninstances = 2\nfor = '3s'\n[[plot]]\nx = 'time'\ny = 'bytes:snap'",
     );
     assert!(
-        splay(&workspace, "experiment run e.toml", &[])
+        splay_with(&workspace, "experiment run e.toml", &[])
             .ended(0)
             .err
             .contains("all `snap` messages were dropped")
@@ -250,7 +250,7 @@ fn a_queue_needs_a_bandwidth() {
         ("experiment run e.toml", true),
         ("sim app.lua --queueing fifo --bandwidth 1Mbps", false),
     ] {
-        let outcome = splay(&workspace, command, &[]);
+        let outcome = splay_with(&workspace, command, &[]);
         assert_eq!(outcome.err.contains("only apply to links with a bandwidth"), is_refused, "{outcome:#?}");
         assert_eq!(outcome.status != Some(0), is_refused, "{outcome:#?}");
     }
@@ -278,7 +278,7 @@ fn values_of_whole_seconds_fill_whole_intervals() {
                 "app = 'app.lua'\ninstances = 1\nfor = '10s'\nwarm_up = '3s'\n{table}\n[[plot]]\n{plot}"
             ),
         );
-        splay(&workspace, "experiment run e.toml", &[]).ended(status)
+        splay_with(&workspace, "experiment run e.toml", &[]).ended(status)
     };
     run("x = 'time'\ny = 'messages:putt'", 4);
     let points =

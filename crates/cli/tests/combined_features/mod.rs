@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use assert_cmd::Command;
 
 use crate::support::testbed::{app, inside};
-use crate::support::{Outcome, Workspace, python_with};
+use crate::support::{Outcome, Workspace, python_with, splay_with};
 
 type Row = BTreeMap<String, String>;
 
@@ -25,11 +25,6 @@ fn rows(table: &str) -> Vec<Row> {
 
 fn number(row: &Row, column: &str) -> f64 {
     row.get(column).and_then(|cell| cell.parse().ok()).unwrap_or_else(|| panic!("no `{column}` in {row:?}"))
-}
-
-/// Runs a command with the words of a line, and with further ones that can have spaces.
-fn splay(workspace: &Workspace, line: &str, more: &[&str]) -> Outcome {
-    Outcome::of(workspace.splay(&line.split_whitespace().chain(more.iter().copied()).collect::<Vec<_>>()))
 }
 
 /// The line of a simulation that identifies everything that has happened in it.
@@ -79,13 +74,13 @@ mod long {
         let Some(python) = python_with("pandas, matplotlib") else { return };
         let file = app("crates/cli/tests/combined_features/register/evaluation.toml");
         let workspace = Workspace::new();
-        splay(&workspace, "experiment run --matplotlib", &[&file]).ended(0);
+        splay_with(&workspace, "experiment run --matplotlib", &[&file]).ended(0);
         for script in [&app("crates/cli/tests/combined_features/evaluation.py"), "plot-1.py"] {
             let mut check = Command::new(&python);
             check.arg(script).current_dir(workspace.path().join("runs/experiments/evaluation"));
             Outcome::of(check).ended(0);
         }
-        splay(&workspace, "experiment pack", &[&file]).ended(0);
-        splay(&workspace, "experiment verify evaluation.tar.gz --count 1", &[]).ended(0);
+        splay_with(&workspace, "experiment pack", &[&file]).ended(0);
+        splay_with(&workspace, "experiment verify evaluation.tar.gz --count 1", &[]).ended(0);
     }
 }

@@ -124,7 +124,7 @@ fn try_pairs(step: usize) {
         workspace.write("hosts.gml", HOSTS);
         workspace.write("links.csv", "from,to,km\na,b,900\nb,c,4000\n");
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        let outcome = splay(&workspace, &format!("sim app.lua -n 10 --for 3s --seed {seed}"), &words);
+        let outcome = splay_with(&workspace, &format!("sim app.lua -n 10 --for 3s --seed {seed}"), &words);
         let is_right = if pair[0].0 == "--churn" && pair[1].1.contains("twin") {
             outcome.err.contains("twins are not available with churn")
                 && !workspace.path().join("runs").exists()

@@ -35,7 +35,7 @@ fn flows_in_one_queue_take_as_long_as_on_linux() {
     let (workspace, mut misses) = (Workspace::with(include_str!("queues.lua")), Vec::new());
     for (exchange, latency, rate, queue, [median, least, most]) in KERNEL {
         let network = format!("--queueing fifo --latency {latency}ms --bandwidth {rate}Mbps --queue {queue}");
-        splay(&workspace, &format!("sim app.lua -n 2 --for 30s {network} -- {exchange}"), &[]).ended(0);
+        splay_with(&workspace, &format!("sim app.lua -n 2 --for 30s {network} -- {exchange}"), &[]).ended(0);
         let seconds = number(&rows(&workspace.result("samples.csv"))[0], "value");
         if (seconds / median - 1.0).abs() > 0.25 && !(least..=most).contains(&seconds) {
             misses.push(format!("{exchange}, queue {queue}: {seconds} s for {median}"));
@@ -52,7 +52,7 @@ fn many_senders_fill_the_queue_of_one_receiver() {
         udp:setsockname('*', 9000)
         require('socket').sleep(1)",
     );
-    splay(&workspace, "sim app.lua -n 201 --bandwidth 1Mbps --queue 10 --queueing fifo", &[]).ended(0);
+    splay_with(&workspace, "sim app.lua -n 201 --bandwidth 1Mbps --queue 10 --queueing fifo", &[]).ended(0);
     assert_eq!(
         rows(&workspace.result("counters.csv")).iter().map(|row| number(row, "drops")).sum::<f64>(),
         190.0
@@ -63,7 +63,7 @@ fn many_senders_fill_the_queue_of_one_receiver() {
 #[test]
 fn a_queue_at_one_sender_does_not_delay_another() {
     let workspace = Workspace::with(include_str!("queues.lua"));
-    splay(
+    splay_with(
         &workspace,
         "sim app.lua -n 3 --for 30s --latency 40ms --bandwidth 2Mbps --queueing fifo -- ping 100 8",
         &[],

@@ -7,7 +7,7 @@ const IDLE: &str = "require 'splay.base' events.run(function() events.sleep(99) 
 /// The positions that have started more than once, and the number of all.
 fn restarted(line: &str, script: &str) -> (Vec<u64>, usize) {
     let workspace = Workspace::with(IDLE);
-    splay(&workspace, &format!("sim app.lua --for 30s {line}"), &[script]).ended(0);
+    splay_with(&workspace, &format!("sim app.lua --for 30s {line}"), &[script]).ended(0);
     let summary = workspace.summary();
     let all = summary["per_instance"].as_array().expect("a list");
     (
@@ -29,7 +29,7 @@ fn rules_keep_to_their_group() {
 #[test]
 fn a_group_can_join_late() {
     let script = "from 2s to 4s join 2 of b\nat 9s stop";
-    let trace = splay(&Workspace::new(), "churn expand --groups b=2,a=1", &[script]).ended(0).out;
+    let trace = splay_with(&Workspace::new(), "churn expand --groups b=2,a=1", &[script]).ended(0).out;
     assert!(trace.ends_with("\n2.5 9\n3.5 9\n0 9\n"), "{trace}");
 }
 
@@ -44,7 +44,7 @@ fn rules_that_cannot_apply_are_refused() {
         ("from 1s to 2s leave 1 of a churn 1 of b", "a rule can name only one group"),
         ("at 0s set replacement ratio 50%\nat 1s leave 1", "groups keep their members"),
     ] {
-        let error = splay(&workspace, "sim app.lua --groups a=2,b=3 --churn", &[script]).ended(4).err;
+        let error = splay_with(&workspace, "sim app.lua --groups a=2,b=3 --churn", &[script]).ended(4).err;
         assert!(error.contains(expected), "{script}: {error}");
     }
 }

@@ -27,7 +27,7 @@ end)"#;
 const LEADER: &str = "1 of all_nodes where `log:is_leader()`";
 
 fn simulate(workspace: &Workspace, options: &str, script: &str) -> Outcome {
-    splay(workspace, &format!("sim app.lua --groups all_nodes=5 --for 8s {options} --faults"), &[script])
+    splay_with(workspace, &format!("sim app.lua --groups all_nodes=5 --for 8s {options} --faults"), &[script])
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn the_results_and_a_recording_have_the_nodes() {
         warnings.contains(&format!("at 2.6s, no live node matches {LEADER}, so the pause doesn't")),
         "{warnings}"
     );
-    splay(&workspace, "replay a.rec", &[]).ended(0);
+    splay_with(&workspace, "replay a.rec", &[]).ended(0);
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn an_error_fails_the_run() {
 fn a_testbed_refuses() {
     let workspace = Workspace::with(ROTATION);
     let said =
-        splay(&workspace, "submit app.lua -n 2 --faults", &["at 1s crash 1 where `true`"]).ended(4).err;
+        splay_with(&workspace, "submit app.lua -n 2 --faults", &["at 1s crash 1 where `true`"]).ended(4).err;
     assert!(said.contains("doesn't support `where`"), "{said}");
 }
 
@@ -129,7 +129,7 @@ fn the_workers_of_a_real_run_agree() {
                   at 0.6s partition all where `job.position < 3`\nat 0.7s restart 1 where `job.position > 3 and log`";
     for workers in [1, 3] {
         let line = format!("run app.lua -n 5 --for 1.5s --workers {workers} --faults");
-        let outcome = splay(&workspace, &line, &[script]).ended(0);
+        let outcome = splay_with(&workspace, &line, &[script]).ended(0);
         let faults = recorded_faults(&workspace);
         let victim =
             ["4", "5"].into_iter().find(|node| faults[1] == format!("crash {{{node}}}")).expect(&faults[1]);
@@ -138,8 +138,12 @@ fn the_workers_of_a_real_run_agree() {
         assert_eq!(outcome.out.matches(&format!("up\t{victim}")).count(), 2, "{outcome:#?}");
         assert_eq!(outcome.err.matches("no live node matches").count(), 1, "{outcome:#?}");
     }
-    splay(&workspace, "run app.lua -n 4 --for 5s --workers 2 --faults", &["at 0.2s crash 1 where `x.y`"])
-        .ended(1);
+    splay_with(
+        &workspace,
+        "run app.lua -n 4 --for 5s --workers 2 --faults",
+        &["at 0.2s crash 1 where `x.y`"],
+    )
+    .ended(1);
 }
 
 #[test]
@@ -151,7 +155,7 @@ fn a_hunt_shrinks_a_rule_with_where() {
     let workspace = Workspace::with(&format!("{begun}\n{check}\n{ROTATION}"));
     let script = "at 0.5s pause 1 where `log:is_leader()` for 1s\nat 2.5s restart 1 where `log:is_leader()`";
     let outcome =
-        splay(&workspace, "hunt app.lua -n 5 --for 5s --count 3 --json --faults", &[script]).ended(1);
+        splay_with(&workspace, "hunt app.lua -n 5 --for 5s --count 3 --json --faults", &[script]).ended(1);
     let report: serde_json::Value = serde_json::from_str(&outcome.out).unwrap();
     assert_eq!(report["violation"]["confirmed"], true, "{report:#}");
     assert_eq!(

@@ -60,7 +60,7 @@ fn the_latency_is_the_delay_that_messages_have() {
         ] {
             let words: Vec<&str> =
                 network.iter().copied().chain(["--"]).chain(arguments.split(' ')).collect();
-            let outcome = splay(&workspace, &format!("sim app.lua -n 6 --seed {seed}"), &words);
+            let outcome = splay_with(&workspace, &format!("sim app.lua -n 6 --seed {seed}"), &words);
             assert_eq!(outcome.out.matches("agrees").count(), 6, "seed {seed}, {network:?}: {outcome:#?}");
         }
     }
@@ -89,11 +89,11 @@ fn answers(workspace: &Workspace, outcome: Outcome) -> Vec<String> {
 fn a_program_knows_the_sites() {
     let workspace = Workspace::with(ASKS);
     workspace.write("net.csv", "one-way ms,Oslo,New York\nOslo,1,40\nNew York,50,2\n");
-    let outcome = splay(&workspace, "sim app.lua -n 7 --topology net.csv --groups", &["a=3@New York"]);
+    let outcome = splay_with(&workspace, "sim app.lua -n 7 --topology net.csv --groups", &["a=3@New York"]);
     let (near, oslo) = ("New York\t1 2 3 4 6\t1 2 3\t0.002", "Oslo\t5 7\t\t0.05");
     assert_eq!(answers(&workspace, outcome)[1..], [near, near, near, oslo, near, oslo]);
     workspace.write("app.lua", "assert(require('splay.groups').site() == nil)");
-    splay(&workspace, "sim app.lua", &[]).ended(0);
+    splay_with(&workspace, "sim app.lua", &[]).ended(0);
 }
 
 #[test]
@@ -103,8 +103,8 @@ fn all_engines_have_the_same_sites_and_latencies() {
     write_matrix(&workspace, &mut SplitMix64::new(1));
     for network in ["--topology net.csv --groups a=3@2+Oslo", "--topology regions --groups a=3@sa-east"] {
         let options = format!("app.lua -n 7 {network}");
-        let simulated = answers(&workspace, splay(&workspace, &format!("sim {options}"), &[]));
-        assert_eq!(answers(&workspace, splay(&workspace, &format!("run {options}"), &[])), simulated);
+        let simulated = answers(&workspace, splay_with(&workspace, &format!("sim {options}"), &[]));
+        assert_eq!(answers(&workspace, splay_with(&workspace, &format!("run {options}"), &[])), simulated);
         let job = inside(&workspace, 2, &format!("splay submit {options} --wait --results runs"));
         assert_eq!(answers(&workspace, job), simulated);
     }
@@ -162,7 +162,7 @@ fn a_rule_with_a_site_equals_the_rule_with_its_nodes() {
             "sim app.lua -n {nodes} --groups replicas={replicas} --topology net.csv --for 5s --faults"
         );
         let [named_run, listed_run] =
-            [&named, &listed].map(|script| splay(&workspace, &line, &[script]).ended(0));
+            [&named, &listed].map(|script| splay_with(&workspace, &line, &[script]).ended(0));
         assert_eq!(fingerprint(&named_run), fingerprint(&listed_run), "seed {seed}:\n{named}\n{listed}");
     }
 }
@@ -175,7 +175,7 @@ fn real_engines_crash_a_site() {
     workspace.write("a.faults", "at 0.5s restart \"New York\"\n");
     let options = "app.lua -n 6 --topology net.csv --topology-places shuffled --seed 5 --faults a.faults";
     let job = inside(&workspace, 2, &format!("splay submit {options} --for 2s --wait"));
-    for outcome in [job, splay(&workspace, &format!("run {options} --for 1s"), &[])] {
+    for outcome in [job, splay_with(&workspace, &format!("run {options} --for 1s"), &[])] {
         for node in 1..=6 {
             let starts: Vec<&str> =
                 outcome.out.lines().filter(|line| line.contains(&format!("up\t{node}\t"))).collect();
@@ -188,7 +188,7 @@ fn real_engines_crash_a_site() {
 fn unclear_names_are_reported() {
     let workspace = Workspace::with(CHATTER);
     let run = |options: &str, rule: &str| {
-        splay(&workspace, &format!("sim app.lua -n 4 --for 3s {options}"), &[rule])
+        splay_with(&workspace, &format!("sim app.lua -n 4 --for 3s {options}"), &[rule])
     };
     for (options, rule, error) in [
         (
@@ -229,7 +229,7 @@ fn unclear_names_are_reported() {
 fn churn_stays_within_its_site() {
     let workspace = Workspace::with(CHATTER);
     let line = "sim app.lua -n 24 --topology regions --for 3s --churn";
-    splay(&workspace, line, &["at 1s leave 100% of eu-west\nat 2s leave 1 of us-east"]).ended(0);
+    splay_with(&workspace, line, &["at 1s leave 100% of eu-west\nat 2s leave 1 of us-east"]).ended(0);
     let trace = workspace.result("churn.trace");
     let sessions: Vec<&str> = trace.lines().filter(|line| !line.starts_with('#')).collect();
     let nodes_with =
@@ -267,9 +267,9 @@ fn a_hunt_loses_whole_sites() {
     let workspace = Workspace::with(ONE_SITE);
     let line = "hunt app.lua -n 12 --topology regions:regions=3 --for 10s --count 40 --kinds";
     for kind in ["crash", "partition"] {
-        splay(&workspace, line, &[kind]).ended(1);
+        splay_with(&workspace, line, &[kind]).ended(1);
         let faults = workspace.result("original.faults");
         assert!(faults.contains(&format!("{kind} {{2, 5, 8, 11}}")), "{faults}");
     }
-    splay(&workspace, line, &["crash", "--spare", "us-west"]).ended(0);
+    splay_with(&workspace, line, &["crash", "--spare", "us-west"]).ended(0);
 }

@@ -44,7 +44,7 @@ fn in_a_simulation() {
         ("app.lua -n 3 --topology one.gml", &[3, 3]),
         ("app.lua -n 3 --topology list.csv", &[4, 1]),
     ] {
-        assert_trips(splay(&workspace, &format!("sim {options} --for 5s"), &[]).ended(0), trips);
+        assert_trips(splay_with(&workspace, &format!("sim {options} --for 5s"), &[]).ended(0), trips);
     }
 }
 
@@ -53,7 +53,7 @@ fn in_a_simulation() {
 fn on_real_sockets_and_on_a_testbed() {
     let workspace = workspace();
     for (options, trips) in [PINNED, CONSTANT] {
-        assert_trips(splay(&workspace, &format!("run {options} --for 4s"), &[]), trips);
+        assert_trips(splay_with(&workspace, &format!("run {options} --for 4s"), &[]), trips);
         assert_trips(inside(&workspace, 2, &format!("splay submit {options} --for 4s --wait")), trips);
     }
 }
@@ -61,7 +61,7 @@ fn on_real_sockets_and_on_a_testbed() {
 #[test]
 fn a_twin_is_at_the_site_of_its_node() {
     let line = "sim app.lua -n 3 --topology net.csv --for 5s --faults";
-    let out = splay(&workspace(), line, &["at 0s twin {3}"]).ended(0).out;
+    let out = splay_with(&workspace(), line, &["at 0s twin {3}"]).ended(0).out;
     assert_eq!(out.matches("node 3 has 5").count(), 2, "{out}");
 }
 
@@ -69,14 +69,15 @@ fn a_twin_is_at_the_site_of_its_node() {
 fn sites_have_their_names() {
     let workspace = workspace();
     assert!(
-        splay(&workspace, "topology show net.csv Paris Rome", &[])
+        splay_with(&workspace, "topology show net.csv Paris Rome", &[])
             .ended(0)
             .out
             .contains("round trip 300.000 ms")
     );
-    let error = splay(&workspace, "sim app.lua --topology net.csv --groups a=1@Pariss", &[]).ended(2).err;
+    let error =
+        splay_with(&workspace, "sim app.lua --topology net.csv --groups a=1@Pariss", &[]).ended(2).err;
     assert!(error.contains("no site `Pariss`; did you mean `Paris`?"), "{error}");
-    let warning = splay(&workspace, "sim app.lua -n 3 --topology star:n=2 --for 1s", &[]).ended(0).err;
+    let warning = splay_with(&workspace, "sim app.lua -n 3 --topology star:n=2 --for 1s", &[]).ended(0).err;
     assert!(warning.contains("no latency within the site p1"), "{warning}");
 }
 
@@ -109,10 +110,10 @@ fn the_tables_of_a_simulation_include_sites() {
     let workspace = workspace();
     workspace.write("app.lua", MEASURES);
     for (options, sites) in PLACEMENTS {
-        splay(&workspace, &format!("sim {options}"), &[]).ended(0);
+        splay_with(&workspace, &format!("sim {options}"), &[]).ended(0);
         assert_eq!(recorded_sites(&workspace), sites);
     }
-    splay(&workspace, "sim app.lua -n 2", &[]).ended(0);
+    splay_with(&workspace, "sim app.lua -n 2", &[]).ended(0);
     assert!(workspace.result("samples.csv").starts_with("seconds,instance,measure,value,key\n"));
     assert!(workspace.summary()["per_instance"][0].get("site").is_none());
 }
@@ -123,7 +124,7 @@ fn the_tables_of_real_runs_include_sites() {
     let workspace = workspace();
     workspace.write("app.lua", MEASURES);
     for (options, sites) in PLACEMENTS {
-        splay(&workspace, &format!("run {options}"), &[]).ended(0);
+        splay_with(&workspace, &format!("run {options}"), &[]).ended(0);
         assert_eq!(recorded_sites(&workspace), sites);
         inside(&workspace, 2, &format!("splay submit {options} --wait --results runs")).ended(0);
         assert!(workspace.summary()["machines"].is_array(), "the latest results are those of the job");
@@ -144,7 +145,7 @@ fn the_tables_of_an_experiment_include_sites_as_text() {
     workspace.write("net.csv", "rtt,\"Paris, TX\",=Rome\n\"Paris, TX\",2,200\n=Rome,200,2\n");
     let topologies = "topology = { flat = '', cities = 'net.csv', cloud = 'regions' }";
     workspace.write("e.toml", &format!("app = 'app.lua'\ninstances = 2\n{topologies}\n"));
-    splay(&workspace, "experiment run e.toml", &[]).ended(0);
+    splay_with(&workspace, "experiment run e.toml", &[]).ended(0);
     for name in ["samples.csv.gz", "instances.csv.gz"] {
         let table = experiment_rows(&workspace, name);
         let mut sites: Vec<String> =
@@ -152,6 +153,6 @@ fn the_tables_of_an_experiment_include_sites_as_text() {
         sites.sort();
         assert_eq!(sites, ["1:", "1:Paris, TX", "1:us-east", "2:", "2:'=Rome", "2:us-west"], "{name}");
     }
-    splay(&workspace, "experiment pack e.toml", &[]).ended(0);
-    splay(&workspace, "experiment verify e.tar.gz", &[]).ended(0);
+    splay_with(&workspace, "experiment pack e.toml", &[]).ended(0);
+    splay_with(&workspace, "experiment verify e.tar.gz", &[]).ended(0);
 }

@@ -24,7 +24,8 @@ fn the_core_workloads_have_their_published_proportions() {
     ];
     let workspace = Workspace::with(PROGRAM);
     for ((workload, operations), kind) in workloads.into_iter().zip(["closed", "open"].into_iter().cycle()) {
-        let outcome = splay(&workspace, &format!("{SIM} -- workload={workload} loop={kind}"), &[]).ended(0);
+        let outcome =
+            splay_with(&workspace, &format!("{SIM} -- workload={workload} loop={kind}"), &[]).ended(0);
         let reads_and_writes = !["C", "e"].contains(&workload);
         assert!(!reads_and_writes || outcome.err.contains("checks held: `store`"), "{outcome:#?}");
         let samples = rows(&workspace.result("samples.csv"));
@@ -54,10 +55,10 @@ fn the_core_workloads_have_their_published_proportions() {
 fn the_history_shows_a_wrong_store_and_allows_unknown_outcomes() {
     let workspace = Workspace::with(PROGRAM);
     for bug in ["caches", "truncates"] {
-        let outcome = splay(&workspace, &format!("{SIM} -- loop=open bug={bug}"), &[]).ended(1);
+        let outcome = splay_with(&workspace, &format!("{SIM} -- loop=open bug={bug}"), &[]).ended(1);
         assert!(outcome.err.contains("not linearizable"), "{outcome:#?}");
     }
-    let outcome = splay(&workspace, &format!("{SIM} -- bug=times_out"), &[]).ended(0);
+    let outcome = splay_with(&workspace, &format!("{SIM} -- bug=times_out"), &[]).ended(0);
     assert!(outcome.err.contains("checks held: `store`"), "{outcome:#?}");
     let samples = rows(&workspace.result("samples.csv"));
     assert!(!values(&samples, "failed").is_empty());
@@ -70,8 +71,8 @@ fn each_client_is_a_session() {
     let workspace = Workspace::with(PROGRAM);
     for kind in ["closed", "open"] {
         let command = format!("{SIM} -- loop={kind} bug=caches");
-        splay(&workspace, &format!("{command} level=read-your-writes"), &[]).ended(1);
-        let outcome = splay(&workspace, &format!("{command} level=monotonic-reads"), &[]).ended(0);
+        splay_with(&workspace, &format!("{command} level=read-your-writes"), &[]).ended(1);
+        let outcome = splay_with(&workspace, &format!("{command} level=monotonic-reads"), &[]).ended(0);
         assert!(outcome.err.contains("checks held: `store`"), "{outcome:#?}");
     }
 }
@@ -81,7 +82,7 @@ fn an_experiment_counts_zero_failures_of_an_operation() {
     let workspace = Workspace::with(PROGRAM);
     let file = "app = 'app.lua'\ninstances = 2\nfor = '2s'\n[[table]]\ncolumns = ['update.failed.count']";
     workspace.write("e.toml", file);
-    splay(&workspace, "experiment run e.toml", &[]).ended(0);
+    splay_with(&workspace, "experiment run e.toml", &[]).ended(0);
     assert_eq!(
         number(&rows(&workspace.read("runs/experiments/e/table-1.csv"))[0], "update.failed.count"),
         0.0
@@ -98,7 +99,8 @@ fn the_evaluation_of_the_guide_shows_the_sites_and_the_crash() {
         assert!(std::fs::read_to_string(path).unwrap().lines().count() <= 40, "{path}");
     }
     let workspace = Workspace::new();
-    splay(&workspace, "experiment run --seeds 1 --only protocol=raft --only threads=1,4", &[&file]).ended(0);
+    splay_with(&workspace, "experiment run --seeds 1 --only protocol=raft --only threads=1,4", &[&file])
+        .ended(0);
     let plot =
         |number: u32| rows(&workspace.read(&format!("runs/experiments/evaluation/plot-{number}.tidy.csv")));
     let sites = plot(1);

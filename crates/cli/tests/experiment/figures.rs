@@ -78,8 +78,7 @@ fn every_reference_has_a_kind_and_every_verdict_a_test() {
     let mut judged = Vec::new();
     for file in files.filter(|file| file.extension().is_some_and(|ending| ending == "toml")) {
         let text = fs::read_to_string(&file).unwrap();
-        let name =
-            file.with_extension("").strip_prefix(folder("../../apps")).unwrap().display().to_string();
+        let name = file.with_extension("").strip_prefix(folder("../../apps")).unwrap().display().to_string();
         assert_eq!(text.contains("\nreference = "), text.contains("\n[reference."), "{name}");
         assert!(page.contains(&format!("\n### {name}\n")), "scripts/bench/figures {name}");
         judged.extend(text.contains("\ntolerance = ").then(|| name.replace('-', "_")));

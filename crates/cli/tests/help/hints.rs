@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::support::{Outcome, Workspace};
+use crate::support::{Outcome, Workspace, splay};
 
 /// Precedes each case, on the same line as its first statement.
 const PRELUDE: &str =
@@ -14,10 +14,6 @@ const PRELUDE: &str =
 const COUNTS_A_SET: &str = "local voted = { ann = true }\nprint(#voted)\n";
 const WARNING: &str =
     "splay: warning: app.lua:2: `voted` is a dict or set, but `#` only works on lists [not-a-list]\n";
-
-fn splay(workspace: &Workspace, words: &[&str]) -> Outcome {
-    Outcome::of(workspace.splay(words))
-}
 
 fn read_cases(file: &str) -> Vec<(String, String)> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/help/hints").join(file);
@@ -32,7 +28,7 @@ fn assert_causes_are_named(file: &str) {
     let mut unexplained = String::new();
     for (cause, program) in read_cases(file) {
         let workspace = Workspace::with(&format!("{PRELUDE}\n{program}"));
-        let err = splay(&workspace, &["sim", "app.lua", "-n", "3", "--for", "5s"]).err;
+        let err = splay(&workspace, "sim app.lua -n 3 --for 5s").err;
         let is_explanation = |line: &&str| line.contains("warning: ") || line.contains("hint: ");
         if !err.lines().filter(is_explanation).any(|line| line.contains(&cause)) {
             unexplained += &format!("== {cause}\n{program}\n{err}\n");
@@ -62,7 +58,7 @@ fn silent_mistakes_get_a_warning() {
 fn a_syntax_error_in_a_module_gets_a_hint() {
     let workspace = Workspace::with("require 'part'\n");
     workspace.write("part.lua", "local queue = []\n");
-    let outcome = splay(&workspace, &["sim", "app.lua"]).ended(1);
+    let outcome = splay(&workspace, "sim app.lua").ended(1);
     assert!(outcome.err.contains("hint: lists use braces"), "{outcome:?}");
 }
 
@@ -72,10 +68,10 @@ fn commands_warn_once_and_carry_on() {
     let run = workspace.run(1, &[]).ended(0);
     assert_eq!(run.lines(), ["0"]);
     assert!(workspace.summary()["warnings"][0].as_str().unwrap().contains("[not-a-list]"));
-    let seeds = splay(&workspace, &["sim", "app.lua", "--seeds", "3-3"]).ended(0);
-    let hunt = splay(&workspace, &["hunt", "app.lua", "-n", "2", "--count", "2"]);
+    let seeds = splay(&workspace, "sim app.lua --seeds 3-3").ended(0);
+    let hunt = splay(&workspace, "hunt app.lua -n 2 --count 2");
     workspace.write("e.toml", "app = 'app.lua'\nseeds = [1, 2]\ninstances = [1, 2]\n");
-    let experiment = splay(&workspace, &["experiment", "run", "e.toml"]).ended(0);
+    let experiment = splay(&workspace, "experiment run e.toml").ended(0);
     for outcome in [run, seeds, hunt, experiment] {
         assert!(
             outcome.err.starts_with(WARNING) && outcome.err.matches("not-a-list").count() == 1,
@@ -87,10 +83,17 @@ fn commands_warn_once_and_carry_on() {
 #[test]
 fn submit_warns_too_but_not_about_modules_that_the_testbed_may_have() {
     let workspace = Workspace::with(&format!("{COUNTS_A_SET}if job.position > 1 then require 'remote' end"));
-    let outcome = splay(
-        &workspace,
-        &["up", "-n", "1", "--exec", env!("CARGO_BIN_EXE_splay"), "submit", "app.lua", "-n1", "--wait"],
-    );
+    let outcome = Outcome::of(workspace.splay(&[
+        "up",
+        "-n",
+        "1",
+        "--exec",
+        env!("CARGO_BIN_EXE_splay"),
+        "submit",
+        "app.lua",
+        "-n1",
+        "--wait",
+    ]));
     let err = outcome.ended(0).err;
     assert!(err.contains(WARNING) && !err.contains("unknown-module"), "{err}");
 }
@@ -98,7 +101,7 @@ fn submit_warns_too_but_not_about_modules_that_the_testbed_may_have() {
 #[test]
 fn a_misplaced_not_is_reported_instead_of_its_symptom() {
     let workspace = Workspace::with("print(not job.position == _G.refuser)");
-    let err = splay(&workspace, &["sim", "app.lua"]).ended(0).err;
+    let err = splay(&workspace, "sim app.lua").ended(0).err;
     assert!(err.contains("warning: app.lua:1: `not` only applies") && !err.contains("always-true"), "{err}");
 }
 
@@ -123,8 +126,8 @@ fn a_run_is_quiet_about_what_may_be_intended() {
     let workspace = Workspace::with(
         "local function later() local later = 2 leaked = 1 end\nlocal t = { a = 1 }\nprint(#t) -- splay: allow(not-a-list)\n",
     );
-    splay(&workspace, &["check"]).ended(1);
-    let outcome = splay(&workspace, &["sim", "app.lua"]).ended(0);
+    splay(&workspace, "check").ended(1);
+    let outcome = splay(&workspace, "sim app.lua").ended(0);
     assert!(!outcome.err.contains("warning"), "{outcome:?}");
 }
 
@@ -145,7 +148,8 @@ fn a_missing_remote_function_is_named_but_a_variable_that_is_still_nil_is_not() 
              end)"
         )
     };
-    let stderr = |name: &str| splay(&Workspace::with(&program(name)), &["sim", "app.lua"]).ended(0).err;
+    let stderr =
+        |name: &str| Outcome::of(Workspace::with(&program(name)).splay(&["sim", "app.lua"])).ended(0).err;
     for call in ["'get_' .. 'total'", "'get_' .. 'total', 7"] {
         assert!(
             stderr(call).contains("warning: no call to `get_total` was ever answered by a function"),
@@ -158,7 +162,8 @@ fn a_missing_remote_function_is_named_but_a_variable_that_is_still_nil_is_not() 
 #[test]
 fn an_inline_fault_without_a_time_is_explained() {
     let outcome =
-        splay(&Workspace::with("print 'x'"), &["sim", "app.lua", "--faults", "crash node 2"]).ended(3);
+        Outcome::of(Workspace::with("print 'x'").splay(&["sim", "app.lua", "--faults", "crash node 2"]))
+            .ended(3);
     assert!(outcome.err.contains("starts with a time"), "{outcome:?}");
 }
 
@@ -180,8 +185,9 @@ fn correct_programs_that_resemble_mistakes_get_no_warning() {
         "function put() end events.thread(function() rpc.server(job.me) if rpc.acall(job.me, 'put') then print 'ok' end end)",
         "local n = 0 local function step() n = n + 1 return n end while step() < 3 do end",
     ] {
-        let outcome =
-            splay(&Workspace::with(&format!("{PRELUDE} {program} events.run()")), &["check", "app.lua"]);
+        let outcome = Outcome::of(
+            Workspace::with(&format!("{PRELUDE} {program} events.run()")).splay(&["check", "app.lua"]),
+        );
         assert_eq!(outcome.ended(0).out, "1 file: nothing found\n", "{program}");
     }
 }
@@ -192,9 +198,9 @@ fn correct_programs_that_resemble_mistakes_get_no_warning() {
 fn a_correct_program_gets_no_finding() {
     for (name, program) in read_cases("lookalikes.txt") {
         let workspace = Workspace::with(&format!("{PRELUDE}\n{program}"));
-        let err = splay(&workspace, &["sim", "app.lua", "-n", "3", "--for", "5s"]).ended(0).err;
+        let err = splay(&workspace, "sim app.lua -n 3 --for 5s").ended(0).err;
         assert!(!err.contains("warning") && !err.contains("note:"), "{name}: {err}");
-        assert_eq!(splay(&workspace, &["check", "app.lua"]).out, "1 file: nothing found\n", "{name}");
+        assert_eq!(splay(&workspace, "check app.lua").out, "1 file: nothing found\n", "{name}");
     }
 }
 
@@ -207,7 +213,7 @@ fn a_command_line_that_does_not_fit_is_explained() {
     ] {
         let workspace = Workspace::with(&format!("{PRELUDE} events.run(events.exit)"));
         let command = format!("sim app.lua -n2 {options}");
-        let err = splay(&workspace, &command.split_whitespace().collect::<Vec<_>>()).err;
+        let err = splay(&workspace, &command).err;
         assert_eq!(err.contains(text), is_expected, "{options}: {err}");
     }
 }
@@ -221,7 +227,7 @@ fn a_forgotten_size_gets_a_note() {
         ("sim app.lua --groups=a=2 --for=2001s", false),
         ("run app.lua --for=10ms", true),
     ] {
-        let err = splay(&workspace, &command.split(' ').collect::<Vec<_>>()).ended(0).err;
+        let err = splay(&workspace, command).ended(0).err;
         assert_eq!(err.contains("set the number with -n"), is_alone, "{command}: {err}");
     }
 }

@@ -1,6 +1,6 @@
 //! Tests that the command line accepts what people type, and that hints name the slip.
 
-use crate::support::{Outcome, Workspace};
+use crate::support::{Outcome, Workspace, splay_with};
 
 /// Node 1 violates a check when node 2 greets it.
 const GREETING: &str = "require 'splay.base'
@@ -12,15 +12,11 @@ const GREETING: &str = "require 'splay.base'
 
 const IDLE: &str = "require 'splay.base' events.run(function() events.sleep(9) print(math.random()) end)";
 
-fn splay(workspace: &Workspace, line: &str, more: &[&str]) -> Outcome {
-    Outcome::of(workspace.splay(&[&line.split(' ').collect::<Vec<_>>(), more].concat()))
-}
-
 #[test]
 fn a_number_of_runs_leads_to_the_option() {
     let workspace = Workspace::with(GREETING);
     for wrong in ["--runs 20", "--seeds 20"] {
-        let refused = splay(&workspace, &format!("hunt app.lua {wrong}"), &[]).ended(2);
+        let refused = splay_with(&workspace, &format!("hunt app.lua {wrong}"), &[]).ended(2);
         assert!(refused.err.contains("--count"), "{refused:?}");
     }
 }
@@ -29,7 +25,7 @@ fn a_number_of_runs_leads_to_the_option() {
 fn a_hunt_takes_a_count_or_a_range_of_seeds() {
     let workspace = Workspace::with(GREETING);
     let first_seed = |options: &str| {
-        splay(&workspace, &format!("hunt app.lua -n 2 --for 2s -j 1 {options}"), &[]).ended(1);
+        splay_with(&workspace, &format!("hunt app.lua -n 2 --for 2s -j 1 {options}"), &[]).ended(1);
         let hunt: serde_json::Value =
             serde_json::from_str(&workspace.read("runs/app/latest/hunt.json")).unwrap();
         hunt["violation"]["after"]["seed"].as_u64()
@@ -41,12 +37,13 @@ fn a_hunt_takes_a_count_or_a_range_of_seeds() {
         &format!("require('splay.check').always('fine', function() return true end) {IDLE}"),
     );
     for options in ["--seeds 7-9", "--count 3"] {
-        let out = splay(&workspace, &format!("hunt app.lua -n 2 --for 2s -j 1 --json {options}"), &[]).out;
+        let out =
+            splay_with(&workspace, &format!("hunt app.lua -n 2 --for 2s -j 1 --json {options}"), &[]).out;
         assert_eq!(serde_json::from_str::<serde_json::Value>(&out).unwrap()["runs"], 3, "{options}");
     }
     for wrong in ["--seeds 3,7", "--seeds 9-7", "--seeds 0", "--seeds 1-3 --seed 5", "--seeds 1-3 --count 2"]
     {
-        splay(&workspace, &format!("hunt app.lua {wrong}"), &[]).ended(2);
+        splay_with(&workspace, &format!("hunt app.lua {wrong}"), &[]).ended(2);
     }
 }
 
@@ -62,7 +59,7 @@ fn a_single_seed_that_looks_like_a_count_is_refused() {
         ("experiment run list.toml --dry-run", 0),
         ("experiment run list.toml --dry-run --seeds 5", 2),
     ] {
-        let said = splay(&workspace, line, &[]).ended(status).err;
+        let said = splay_with(&workspace, line, &[]).ended(status).err;
         assert_eq!(said.contains("write 1-5 for 5 seeds"), status != 0, "{line}");
     }
 }
@@ -72,7 +69,7 @@ fn fault_rules_can_be_repeated_or_separated_by_semicolons() {
     let workspace = Workspace::with(IDLE);
     workspace.write("one.faults", "at 1s crash node 1 # for ever\n");
     workspace.write("both.faults", "at 1s crash node 1\nat 2s crash node 2\n");
-    let sim = |faults: &[&str]| splay(&workspace, "sim app.lua -n 3", faults);
+    let sim = |faults: &[&str]| splay_with(&workspace, "sim app.lua -n 3", faults);
     let expected = sim(&["--faults", "both.faults"]).ended(0);
     assert_eq!(expected.lines().len(), 1);
     for faults in [
@@ -96,7 +93,7 @@ fn fault_rules_can_be_repeated_or_separated_by_semicolons() {
 fn an_experiment_needs_no_action_and_help_finds_topics() {
     let workspace = Workspace::with(IDLE);
     workspace.write("e.toml", "app = 'app.lua'\n");
-    let out = |line: &str| splay(&workspace, line, &[]).ended(0).out;
+    let out = |line: &str| splay_with(&workspace, line, &[]).ended(0).out;
     for line in [
         "experiment e.toml --dry-run",
         "experiment --dry-run e.toml",
@@ -105,37 +102,39 @@ fn an_experiment_needs_no_action_and_help_finds_topics() {
     ] {
         assert_eq!(out(line), out("experiment run e.toml --dry-run"));
     }
-    assert!(splay(&workspace, "experiment shwo e.toml", &[]).ended(2).err.contains("`show`?"));
+    assert!(splay_with(&workspace, "experiment shwo e.toml", &[]).ended(2).err.contains("`show`?"));
 
     assert_eq!(out("help faults"), out("doc faults"));
     assert_eq!(out("help events.wait"), out("doc events.wait"));
     assert_eq!(out("help check"), out("check --help"));
-    assert!(splay(&workspace, "help rum", &[]).ended(2).err.contains("`run`?"));
+    assert!(splay_with(&workspace, "help rum", &[]).ended(2).err.contains("`run`?"));
 }
 
 #[test]
 fn a_results_folder_can_be_replayed() {
     let workspace = Workspace::with(GREETING);
     for command in ["hunt app.lua -n 2 --for 2s -j 1", "sim app.lua -n 2"] {
-        splay(&workspace, command, &[]).ended(1);
+        splay_with(&workspace, command, &[]).ended(1);
         for folder in ["runs/app/latest", "runs/app"] {
-            let replay = splay(&workspace, "replay", &[folder]).ended(0);
+            let replay = splay_with(&workspace, "replay", &[folder]).ended(0);
             assert!(replay.err.contains("violates `greeted`"), "{command}: {replay:?}");
         }
     }
     workspace.write("app.lua", IDLE);
-    assert!(splay(&workspace, "replay runs/app", &[]).ended(9).err.contains("differs from the original"));
-    assert!(splay(&workspace, "replay runs", &[]).ended(3).err.contains("this folder has neither"));
+    assert!(
+        splay_with(&workspace, "replay runs/app", &[]).ended(9).err.contains("differs from the original")
+    );
+    assert!(splay_with(&workspace, "replay runs", &[]).ended(3).err.contains("this folder has neither"));
 }
 
 #[test]
 fn people_see_node_numbers_and_scripts_see_addresses() {
     let workspace = Workspace::with(GREETING);
-    let sim = splay(&workspace, "sim app.lua -n 2 --record a.rec", &[]).ended(1);
+    let sim = splay_with(&workspace, "sim app.lua -n 2 --record a.rec", &[]).ended(1);
     assert!(sim.err.contains("datagram 2 > 1 "), "{sim:?}");
-    let flight = splay(&workspace, "replay a.rec --until 1.01s -e :flight", &[]).ended(0);
+    let flight = splay_with(&workspace, "replay a.rec --until 1.01s -e :flight", &[]).ended(0);
     assert!(flight.out.contains(" 2 > 1 "), "{flight:?}");
-    let list = splay(&workspace, "replay a.rec --list", &[]).ended(0);
+    let list = splay_with(&workspace, "replay a.rec --list", &[]).ended(0);
     assert!(list.out.contains("datagram 10.0.0.2:20000 > 10.0.0.1:20000 "), "{list:?}");
 }
 
@@ -150,7 +149,7 @@ fn a_colon_on_reliable_links_is_named() {
             "require 'splay.base' local messages = require 'splay.messages' local links = messages.reliable()\n\
              events.run(function() {call} end)"
         ));
-        let outcome = splay(&workspace, "sim app.lua -n 2 --for 1s", &[]).ended(1);
+        let outcome = splay_with(&workspace, "sim app.lua -n 2 --for 1s", &[]).ended(1);
         assert!(outcome.err.contains(expected), "{outcome:?}");
     }
 }
@@ -172,7 +171,7 @@ fn a_colon_for_a_dot_is_named() {
         ),
     ] {
         let workspace = Workspace::with(&format!("require 'splay.base' {code}"));
-        let outcome = splay(&workspace, "sim app.lua --for 1s", &[]).ended(status);
+        let outcome = splay_with(&workspace, "sim app.lua --for 1s", &[]).ended(status);
         assert!(outcome.err.contains(expected), "{outcome:?}");
     }
 }
@@ -182,7 +181,7 @@ fn a_key_of_an_experiment_below_arguments_is_named() {
     let workspace = Workspace::with("require('splay.cli').parameters { fanout = 2 }");
     for (line, is_key) in [("for = '1s'", true), ("seeds = '1-3'", true), ("rounds = 3", false)] {
         workspace.write("e.toml", &format!("app = 'app.lua'\n[arguments]\n{line}\n"));
-        let outcome = splay(&workspace, "experiment run e.toml", &[]).ended(4);
+        let outcome = splay_with(&workspace, "experiment run e.toml", &[]).ended(4);
         assert_eq!(outcome.err.contains("move it above the first table"), is_key, "{outcome:?}");
     }
 }
@@ -192,7 +191,7 @@ fn an_experiment_accepts_semicolons_between_rules() {
     let workspace = Workspace::with("require 'splay.base' events.run(function() events.sleep(3) end)");
     let faults = "at 1s crash node 1; at 2s crash node 9";
     workspace.write("e.toml", &format!("app = 'app.lua'\ninstances = 2\nfaults = '{faults}'\n"));
-    let outcome = splay(&workspace, "experiment run e.toml", &[]).ended(4);
+    let outcome = splay_with(&workspace, "experiment run e.toml", &[]).ended(4);
     assert!(outcome.err.contains("there is no node 9"), "{outcome:?}");
 }
 
@@ -200,8 +199,12 @@ fn an_experiment_accepts_semicolons_between_rules() {
 fn long_scripts_are_combined_for_several_seeds() {
     let workspace = Workspace::with(IDLE);
     workspace.write("long.txt", &"at 0s pause {1} for 1s\n".repeat(3_000));
-    splay(&workspace, "sim app.lua -n 2 --for 2s --seeds 1-2 --faults long.txt --faults", &["at 1s loss 1%"])
-        .ended(0);
+    splay_with(
+        &workspace,
+        "sim app.lua -n 2 --for 2s --seeds 1-2 --faults long.txt --faults",
+        &["at 1s loss 1%"],
+    )
+    .ended(0);
 }
 
 #[test]
@@ -222,7 +225,7 @@ fn an_unknown_key_of_an_experiment_points_to_arguments() {
         ("warmup = '1s'", "did you mean `warm_up`?"),
     ] {
         workspace.write("e.toml", &format!("app = 'app.lua'\n{line}\n"));
-        let outcome = splay(&workspace, "experiment run e.toml", &[]).ended(4);
+        let outcome = splay_with(&workspace, "experiment run e.toml", &[]).ended(4);
         assert!(outcome.err.contains(expected), "{outcome:?}");
     }
 }
@@ -234,7 +237,7 @@ fn requiring_socket_sets_the_global() {
          local module = require 'socket' print(before, socket == module)",
     );
     for mode in ["--lua-states=shared", "--lua-states=separate", "--sandbox"] {
-        let outcome = splay(&workspace, "sim app.lua -n 2", &[mode]).ended(0);
+        let outcome = splay_with(&workspace, "sim app.lua -n 2", &[mode]).ended(0);
         assert_eq!(outcome.lines(), ["nil\ttrue"; 2], "{mode}");
         assert!(!outcome.err.contains("warning"), "{outcome:?}");
     }

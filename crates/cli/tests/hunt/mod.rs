@@ -3,12 +3,12 @@
 //! The long tier hunts every program and every planted bug; the other tiers hunt a sample.
 //! `scripts/check long -- hunt:: --no-capture` prints a row for each hunt.
 
-mod explore;
 mod applications;
 mod blackouts;
 mod byzantine;
 mod churn;
 mod explanations;
+mod explore;
 mod guide;
 mod lab;
 mod liveness;

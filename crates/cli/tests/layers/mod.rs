@@ -19,11 +19,7 @@ mod routing;
 mod timeouts;
 mod transfers;
 
-use crate::support::{Outcome, Workspace};
-
-fn splay(workspace: &Workspace, command: &str) -> Outcome {
-    Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>()))
-}
+use crate::support::{Workspace, splay};
 
 /// A bundled application as app.lua, after some code that observes it.
 fn application_after(prelude: &str, name: &str) -> Workspace {

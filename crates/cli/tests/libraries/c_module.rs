@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use crate::support::testbed::programs;
-use crate::support::{Outcome, Workspace, is_installed};
+use crate::support::{Outcome, Workspace, is_installed, succeeds};
 
 /// A module of one function, written against Lua 5.1's C API (declared here: no headers needed).
 const SOURCE: &str = r#"
@@ -44,10 +44,6 @@ fn compile(workspace: &Workspace, command: &str) {
     let mut compiler = Command::new(words.next().unwrap());
     compiler.current_dir(workspace.path()).args(["-shared", "-fPIC"]).args(words);
     assert!(compiler.status().expect("a compiler").success(), "{command}");
-}
-
-fn splay(workspace: &Workspace, command: &str) -> Outcome {
-    Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>())).ended(0)
 }
 
 /// A logical clock, which counts in the variable that the macro `TICKS` names.
@@ -113,7 +109,7 @@ fn each_instance_has_its_own_variables_however_it_loads_a_module() {
         "require('ffi').cdef 'int tick(void);' or require('ffi').load('./clock.so').tick",
     ] {
         let workspace = with_static_clock(loading);
-        assert_separate(&splay(&workspace, "sim app.lua -n 64"), 64);
+        assert_separate(&succeeds(&workspace, "sim app.lua -n 64"), 64);
         assert_separate(&workspace.run(5, &[]).ended(0), 5);
     }
 }
@@ -131,7 +127,7 @@ fn each_instance_has_its_own_variables_of_every_kind() {
     for (compiler, declaration) in kinds {
         let workspace = with_clock(declaration, REQUIRE);
         compile(&workspace, &format!("{compiler} -o clock.so clock.c"));
-        assert_separate(&splay(&workspace, "sim app.lua -n 3"), 3);
+        assert_separate(&succeeds(&workspace, "sim app.lua -n 3"), 3);
     }
 }
 
@@ -139,38 +135,38 @@ fn each_instance_has_its_own_variables_of_every_kind() {
 fn a_restart_and_a_replay_begin_with_fresh_variables() {
     let workspace = with_static_clock(REQUIRE);
     workspace.write("a.trace", "0 1 2 3 4\n0\n");
-    assert_separate(&splay(&workspace, "sim app.lua --churn a.trace --record a.rec"), 4);
-    assert!(splay(&workspace, "replay a.rec").err.contains("as recorded"));
+    assert_separate(&succeeds(&workspace, "sim app.lua --churn a.trace --record a.rec"), 4);
+    assert!(succeeds(&workspace, "replay a.rec").err.contains("as recorded"));
 }
 
 #[test]
 fn shared_variables_bring_a_warning() {
     let workspace = with_static_clock(REQUIRE);
-    assert_warns(&splay(&workspace, "sim app.lua -n 65"), "because they share one Lua state");
-    assert_separate(&splay(&workspace, "sim app.lua -n 65 --lua-states separate"), 65);
+    assert_warns(&succeeds(&workspace, "sim app.lua -n 65"), "because they share one Lua state");
+    assert_separate(&succeeds(&workspace, "sim app.lua -n 65 --lua-states separate"), 65);
 
     let workspace = with_static_clock("package.loadlib('./clock.so', '*') and require 'clock'");
-    assert_warns(&splay(&workspace, "sim app.lua -n 2"), "because `package.loadlib`");
-    assert_separate(&splay(&workspace, "sim app.lua -n 1"), 1);
+    assert_warns(&succeeds(&workspace, "sim app.lua -n 2"), "because `package.loadlib`");
+    assert_separate(&succeeds(&workspace, "sim app.lua -n 1"), 1);
 
     let workspace = with_clock("extern int ticks;\n#define TICKS ticks", REQUIRE);
     workspace.write("ticks.c", "int ticks;");
     compile(&workspace, "cc -o libticks.so ticks.c");
     compile(&workspace, "cc -o clock.so clock.c -L. -lticks -Wl,-rpath,$ORIGIN");
-    assert_warns(&splay(&workspace, "sim app.lua -n 2"), "if they are in libticks.so");
+    assert_warns(&succeeds(&workspace, "sim app.lua -n 2"), "if they are in libticks.so");
 }
 
 #[test]
 #[ignore = "full tier: slow"]
 fn only_the_copies_of_live_instances_count_towards_the_limit() {
     let workspace = with_static_clock(REQUIRE);
-    assert_separate(&splay(&workspace, "sim app.lua -n 4001 --lua-states separate"), 4001);
+    assert_separate(&succeeds(&workspace, "sim app.lua -n 4001 --lua-states separate"), 4001);
     assert_warns(
-        &splay(&workspace, "sim app.lua -n 4002 --lua-states separate"),
+        &succeeds(&workspace, "sim app.lua -n 4002 --lua-states separate"),
         "because a process holds at most",
     );
     workspace.write("a.trace", &"0 1 2\n".repeat(2100));
-    assert_separate(&splay(&workspace, "sim app.lua --churn a.trace --lua-states separate"), 4200);
+    assert_separate(&succeeds(&workspace, "sim app.lua --churn a.trace --lua-states separate"), 4200);
 }
 
 #[test]
@@ -180,11 +176,11 @@ fn a_c_module_is_found_in_the_folder_of_the_program() {
         std::fs::create_dir_all(workspace.path().join("far/clock")).unwrap();
         compile(&workspace, &format!("cc -o far/{place} clock.c"));
         workspace.write("far/app.lua", &workspace.read("app.lua"));
-        let outcome = splay(&workspace, "sim far/app.lua -n 2");
+        let outcome = succeeds(&workspace, "sim far/app.lua -n 2");
         assert_separate(&outcome, 2);
         assert!(!outcome.err.contains("warning"), "{outcome:#?}");
-        assert_separate(&splay(&workspace, "lua far/app.lua"), 1);
-        splay(&workspace, "check far/app.lua");
+        assert_separate(&succeeds(&workspace, "lua far/app.lua"), 1);
+        succeeds(&workspace, "check far/app.lua");
     }
 }
 

@@ -5,11 +5,7 @@ use std::collections::BTreeSet;
 use splay_model::seed::SplitMix64;
 
 use crate::support::testbed::inside;
-use crate::support::{Outcome, Workspace};
-
-fn splay(workspace: &Workspace, line: &str) -> Outcome {
-    Outcome::of(workspace.splay(&Vec::from_iter(line.split_whitespace())))
-}
+use crate::support::{Outcome, Workspace, splay};
 
 #[track_caller]
 fn says(outcome: Outcome, text: &str) {

@@ -102,8 +102,9 @@ fn compare(seed: u64) -> usize {
 
     let sent = packets.len();
     let expected = textbook::arrivals(&rates, is_fifo, queue, packets);
-    let found =
-        Vec::from_iter(printed(&splay(&workspace, &command)).iter().map(|line| (line[0] as usize, line[1])));
+    let found = Vec::from_iter(
+        printed(&succeeds(&workspace, &command)).iter().map(|line| (line[0] as usize, line[1])),
+    );
     let packet_time = 12_000.0 / rates.iter().copied().fold(f64::INFINITY, f64::min);
     for (burst, start) in starts.iter().enumerate() {
         let [expected, found] = [&expected, &found]

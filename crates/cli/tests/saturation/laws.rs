@@ -95,7 +95,7 @@ fn splitting_a_rate_rule_changes_nothing() {
         let run = |periods: &[(u32, u32)]| {
             let rules = periods.iter().map(|(from, to)| format!("from {from}us to {to}us {fault} {nodes}\n"));
             workspace.write("faults", &format!("{}{other}\nat 50s loss 1%", String::from_iter(rules)));
-            sorted(&splay(
+            sorted(&succeeds(
                 &workspace,
                 &format!("sim app.lua -n 4 --seed {seed} --faults faults {}", options.join(" ")),
             ))
@@ -126,7 +126,7 @@ fn a_limit_that_is_never_reached_adds_only_its_transmission_time() {
             one_of(random, &["at 0s uplink 400Gbps", "at 0s downlink 400Gbps", "at 0s bandwidth 400Gbps"]),
         );
         let run = |limit: &str| {
-            sorted(&splay(
+            sorted(&succeeds(
                 &workspace,
                 &format!("sim app.lua -n 4 --seed {seed} --latency {latency} {limit} -- {traffic}"),
             ))
@@ -168,7 +168,7 @@ fn jitter_delays_large_transfers_alike_with_and_without_a_limit() {
     );
     for size in [12_000, 200_000, 2_000_000] {
         let [free, limited] = ["", "--bandwidth 100Gbps --queue 10000"].map(|limit| {
-            printed(&splay(
+            printed(&succeeds(
                 &workspace,
                 &format!("sim app.lua -n 2 --latency normal(40ms,10ms) {limit} -- {size}"),
             ))[0][0]
@@ -239,7 +239,7 @@ fn identical_connections_share_a_link_fairly() {
             one_of(random, &[30, 50, 100]),
             if seed == 0 { "fair" } else { "fifo" },
         );
-        let shares = printed(&splay(&workspace, &format!("sim app.lua --for 61s {options}"))).concat();
+        let shares = printed(&succeeds(&workspace, &format!("sim app.lua --for 61s {options}"))).concat();
         let total: f64 = shares.iter().sum();
         let jain = total.powi(2) / f64::from(senders) / shares.iter().map(|bytes| bytes * bytes).sum::<f64>();
         assert!(jain >= 0.9 && total > 0.9 * mbps * 60e6 / 8.0, "{options}: {shares:?}");
@@ -259,7 +259,7 @@ fn flows_are_spread_over_equal_paths() {
     // A flow takes 83 ms for each flow on its spine.
     let mut sharers = Vec::new();
     for seed in 1..=12 {
-        let times = printed(&splay(
+        let times = printed(&succeeds(
             &workspace,
             &format!("sim app.lua -n 16 --topology net.gml --for 2s --seed {seed}"),
         ));
@@ -290,7 +290,7 @@ fn no_built_in_delay_exceeds_the_latency() {
         ("-n 3 --topology net.csv", [8.0, 8.0]),
     ] {
         assert_eq!(
-            printed(&splay(&workspace, &format!("sim app.lua --for 1s {options}"))).concat(),
+            printed(&succeeds(&workspace, &format!("sim app.lua --for 1s {options}"))).concat(),
             expected,
             "{options}"
         );

@@ -24,7 +24,7 @@ fn assert_warns_once(outcome: &Outcome, setting: &str) {
 #[test]
 fn an_overflow_is_counted_and_names_its_setting() {
     let workspace = Workspace::with(BURST);
-    assert_warns_once(&splay(&workspace, "sim app.lua -n 2 --bandwidth 1Gbps --for 2s"), "--queue");
+    assert_warns_once(&succeeds(&workspace, "sim app.lua -n 2 --bandwidth 1Gbps --for 2s"), "--queue");
     assert_eq!(workspace.result("drops.csv"), "seconds,cause,packets\n1,queue,299\n");
     let file = "app = 'app.lua'\ninstances = 2\nfor = '2s'\nbandwidth = '1Gbps'\nqueue = [99, 400]\n";
     workspace.write("e.toml", &format!("{file}[[plot]]\nx = 'time'\ny = 'drops:queue'\nby = 'queue'"));
@@ -49,7 +49,7 @@ fn real_engines_count_overflows_too() {
         );
         assert!((10..40).contains(&outcome.lines().len()), "{outcome:?}");
     };
-    check(splay(&workspace, &format!("run {options}")));
+    check(succeeds(&workspace, &format!("run {options}")));
     check(inside(&workspace, 2, &format!("splay submit {options} --wait --results runs")).ended(0));
 }
 
@@ -78,8 +78,8 @@ fn a_link_carries_forty_megabytes_or_names_its_limit() {
         end)",
     );
     let command = "sim app.lua -n 2 --bandwidth 1Gbps --for 30s";
-    assert_eq!(splay(&workspace, command).lines().len(), 80);
-    assert_warns_once(&splay(&workspace, &format!("{command} -- small")), "max_queued_bytes");
+    assert_eq!(succeeds(&workspace, command).lines().len(), 80);
+    assert_warns_once(&succeeds(&workspace, &format!("{command} -- small")), "max_queued_bytes");
 }
 
 /// A shared state recognizes long strings by their addresses, and remembers only a few.
@@ -101,7 +101,7 @@ fn long_strings_that_differ_in_one_byte_stay_apart() {
         end
         events.run()",
     );
-    assert_eq!(splay(&workspace, "sim app.lua -n 5 --lua-states shared --for 30s").lines().len(), 30);
+    assert_eq!(succeeds(&workspace, "sim app.lua -n 5 --lua-states shared --for 30s").lines().len(), 30);
 }
 
 #[test]
@@ -117,10 +117,10 @@ fn changing_the_load_loses_no_request() {
           end
         end)",
     );
-    let requests = splay(&workspace, "sim app.lua --for 10s").lines().len();
+    let requests = succeeds(&workspace, "sim app.lua --for 10s").lines().len();
     assert!(requests > 100);
     assert_eq!(workspace.result("samples.csv").matches(",latency,").count(), requests);
-    assert_warns_once(&splay(&workspace, "sim app.lua --for 10s -- pauses"), "between two workloads");
+    assert_warns_once(&succeeds(&workspace, "sim app.lua --for 10s -- pauses"), "between two workloads");
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn both_of_networkxs_edge_lists_are_read() {
         "0 1 {'weight': 5}\n1 2 {'weight': np.int64(20)}\n2 3 {'delay': '70ms', 'owner': 'a, b'}\n",
     ] {
         workspace.write("net.txt", text);
-        assert!(splay(&workspace, "topology show net.txt 3 4").out.contains("latency 70ms"), "{text}");
-        assert!(splay(&workspace, "topology show net.txt 1 3").out.contains("latency 25ms"), "{text}");
+        assert!(succeeds(&workspace, "topology show net.txt 3 4").out.contains("latency 70ms"), "{text}");
+        assert!(succeeds(&workspace, "topology show net.txt 1 3").out.contains("latency 25ms"), "{text}");
     }
 }

@@ -7,11 +7,7 @@ mod server;
 mod textbook;
 mod varying;
 
-use crate::support::{Outcome, Workspace};
-
-fn splay(workspace: &Workspace, line: &str) -> Outcome {
-    Outcome::of(workspace.splay(&Vec::from_iter(line.split_whitespace()))).ended(0)
-}
+use crate::support::{Outcome, Workspace, succeeds};
 
 /// The numbers in each line that the program has printed.
 fn printed(outcome: &Outcome) -> Vec<Vec<f64>> {

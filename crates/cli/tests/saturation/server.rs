@@ -13,7 +13,7 @@ fn compare(seed: u64) {
             let command = format!(
                 "sim app.lua -n {nodes} --latency {LATENCY} --for 30s --seed {seed} -- {transport} {cost} {utilization}"
             );
-            let mut requests = printed(&splay(&workspace, &command));
+            let mut requests = printed(&succeeds(&workspace, &command));
             assert_eq!(requests.len(), 100 * clients, "splay {command}");
             requests.sort_by(|a, b| a[0].total_cmp(&b[0]));
             if clients > 1 && ["links", "rpcq"].contains(&transport) {

@@ -86,7 +86,7 @@ fn a_connection_follows_rules_and_traces() {
         for options in ["", "--groups a=1:down=1Mbps,b=1:up=1Mbps", "--queueing fifo"] {
             let command =
                 format!("sim app.lua -n 2 --latency 1ms --faults {script} {options} --record run.rec");
-            assert_follows_the_schedule(&splay(&workspace, &command), 0.025);
+            assert_follows_the_schedule(&succeeds(&workspace, &command), 0.025);
         }
     }
     workspace.write(
@@ -94,10 +94,10 @@ fn a_connection_follows_rules_and_traces() {
         "at 0s downlink 2.4Mbps\nat 2s downlink 1.2Mbps\nfrom 0s to 9s uplink 9Mbps\n",
     );
     let raised =
-        splay(&workspace, "sim app.lua -n 2 --latency 1ms --bandwidth 100kbps --faults rules.faults");
+        succeeds(&workspace, "sim app.lua -n 2 --latency 1ms --bandwidth 100kbps --faults rules.faults");
     assert!((280.0..295.0).contains(&printed(&raised)[0][0]), "{}", raised.out);
     std::fs::remove_file(workspace.path().join("lte.down")).unwrap();
-    splay(&workspace, "replay run.rec");
+    succeeds(&workspace, "replay run.rec");
     let missing = Outcome::of(workspace.splay(&["sim", "app.lua", "--faults", "mahimahi.faults"])).ended(3);
     assert!(missing.err.contains("lte.down"), "{}", missing.err);
 }
@@ -114,7 +114,7 @@ fn rules_combine_for_each_link() {
         workspace.write("fast.down", "1\n");
         workspace.write("faults", script);
         assert_follows_the_schedule(
-            &splay(&workspace, "sim app.lua -n 2 --latency 1ms --faults faults"),
+            &succeeds(&workspace, "sim app.lua -n 2 --latency 1ms --faults faults"),
             0.025,
         );
     }
@@ -126,7 +126,7 @@ fn real_engines_follow_them_too() {
     let workspace = with_schedules();
     for script in SCRIPTS {
         let options = format!("app.lua -n 2 --faults {script} --for 9s");
-        assert_follows_the_schedule(&splay(&workspace, &format!("run {options}")), 0.25);
+        assert_follows_the_schedule(&succeeds(&workspace, &format!("run {options}")), 0.25);
     }
     for script in &SCRIPTS[1..] {
         let command = format!("splay submit app.lua -n 2 --faults {script} --for 9s --wait --results runs");
@@ -184,7 +184,7 @@ fn losses_come_in_bursts_of_the_given_length() {
     workspace.write("faults", "at 0s loss 10% in bursts of 5 from {1} to {2}");
     for options in ["--loss 10% --loss-burst 5", "--faults faults", "--faults faults --bandwidth 1Gbps"] {
         let arrived =
-            printed(&splay(&workspace, &format!("sim app.lua -n 2 --for 9s {options} -- 30000 0.0001")));
+            printed(&succeeds(&workspace, &format!("sim app.lua -n 2 --for 9s {options} -- 30000 0.0001")));
         let gaps = arrived.windows(2).map(|pair| pair[1][0] - pair[0][0] - 1.0);
         let gaps: Vec<f64> = gaps.filter(|gap| *gap > 0.0).collect();
         let lost: f64 = gaps.iter().sum();
@@ -210,7 +210,7 @@ fn equal_bursty_losses_add_up() {
     workspace.write("two", &(rule(1) + &rule(2)));
     for options in ["sim --faults two", "sim --faults one --loss 30% --loss-burst 4", "run --faults two"] {
         let arrived =
-            splay(&workspace, &format!("{options} app.lua -n 2 --for 9s -- 2000 0.0002")).lines().len();
+            succeeds(&workspace, &format!("{options} app.lua -n 2 --for 9s -- 2000 0.0002")).lines().len();
         assert!((820..1140).contains(&arrived), "{options}: {arrived}");
     }
 }
@@ -224,7 +224,7 @@ fn a_power_failure_empties_the_uplink() {
     {
         workspace.write("faults", &format!("at 2.05s {fault}"));
         let command = "sim app.lua --groups a=1:up=98240bps,b=1 --faults faults --for 9s -- 50 0";
-        assert_eq!(splay(&workspace, command).lines().len(), count, "{fault}");
+        assert_eq!(succeeds(&workspace, command).lines().len(), count, "{fault}");
     }
 }
 
@@ -232,7 +232,7 @@ fn a_power_failure_empties_the_uplink() {
 fn a_paused_node_keeps_what_fits_into_its_buffer() {
     let workspace = Workspace::with(FEED);
     workspace.write("faults", "from 0.5s to 3s pause {2}");
-    let arrived = printed(&splay(&workspace, "sim app.lua -n 2 --faults faults --for 4s -- 1000 0.001"));
+    let arrived = printed(&succeeds(&workspace, "sim app.lua -n 2 --faults faults --for 4s -- 1000 0.001"));
     assert_eq!(Vec::from_iter(arrived.iter().map(|line| line[0] as u32)), Vec::from_iter(1..=90));
     assert_eq!(
         workspace.result("drops.csv"),
@@ -249,7 +249,8 @@ fn the_emulation_drops_what_the_simulation_does() {
         [("--latency 20ms -- 400 0.002 0.02", 110..220), ("--faults faults -- 400 0.002", 250..375)]
     {
         for engine in ["sim", "run"] {
-            let count = splay(&workspace, &format!("{engine} app.lua -n 2 --for 6s {options}")).lines().len();
+            let count =
+                succeeds(&workspace, &format!("{engine} app.lua -n 2 --for 6s {options}")).lines().len();
             assert!(range.contains(&count), "{engine} {options}: {count}");
         }
     }

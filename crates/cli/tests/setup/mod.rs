@@ -1,11 +1,7 @@
 //! Tests `splay.setup` in whole jobs: parts, the job's first nodes, and chosen identifiers.
 
 use crate::support::testbed::inside;
-use crate::support::{Outcome, Workspace};
-
-fn splay(workspace: &Workspace, command: &str) -> Outcome {
-    Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>()))
-}
+use crate::support::{Workspace, splay};
 
 /// Nodes 1, 2 and 4 start with the job. Node 2 leaves and returns, node 4 restarts, and the others join later.
 fn workspace_with_churn() -> Workspace {

@@ -1,11 +1,7 @@
 //! Tests that seeds vary the nodes' identifiers.
 
 use crate::support::experiment::{column, experiment};
-use crate::support::{Outcome, Workspace};
-
-fn splay(workspace: &Workspace, command: &str) -> Outcome {
-    Outcome::of(workspace.splay(&command.split(' ').collect::<Vec<_>>())).ended(0)
-}
+use crate::support::{Workspace, succeeds};
 
 /// Measures the largest share of a ring that one node owns, relative to the mean share.
 const BALANCE: &str = "
@@ -49,7 +45,7 @@ fn each_seed_has_its_own_port_unless_that_is_pinned() {
     let workspace = Workspace::with("print(job.me.port)");
     let ports = |options| {
         [1, 2, 12_000, 12_001].map(|seed| {
-            splay(&workspace, &format!("sim app.lua -n 1 --seed {seed}{options}")).lines().concat()
+            succeeds(&workspace, &format!("sim app.lua -n 1 --seed {seed}{options}")).lines().concat()
         })
     };
     assert_eq!(ports(""), ["20000", "20001", "31999", "20000"]);
@@ -64,9 +60,9 @@ fn a_run_with_varied_addresses_works_in_the_sandbox_and_replays() {
          function messages.on.hello(from) print(from) end
          events.run(function() if job.position == 1 then messages.send(job.nodes[2], 'hello') end end)",
     );
-    let outcome = splay(&workspace, "sim app.lua -n 2 --for 1s --seed 7 --sandbox --record r");
+    let outcome = succeeds(&workspace, "sim app.lua -n 2 --for 1s --seed 7 --sandbox --record r");
     assert_eq!(outcome.lines(), ["10.0.0.1:20006"]);
-    splay(&workspace, "replay r");
+    succeeds(&workspace, "replay r");
 }
 
 /// Pins the texts that are hashed, so that published seeds keep their rings.
@@ -83,5 +79,5 @@ fn the_bundled_rings_keep_their_identifiers() {
          end
          print 'same' os.exit()",
     );
-    assert!(splay(&workspace, "sim app.lua -n 1 --seed 3 --first-port 20000").out.contains("same"));
+    assert!(succeeds(&workspace, "sim app.lua -n 1 --seed 3 --first-port 20000").out.contains("same"));
 }

@@ -5,7 +5,7 @@ use splay_model::seed::SplitMix64;
 
 use crate::support::experiment::{column, experiment, says};
 use crate::support::testbed::inside;
-use crate::support::{Outcome, Running, Workspace, eventually};
+use crate::support::{Outcome, Running, Workspace, eventually, splay};
 
 /// Lua code that waits until [`with_edits`] has saved its edits. Only the first run has to wait.
 fn wait_for_edits(workspace: &Workspace) -> String {
@@ -29,10 +29,6 @@ fn with_edits(workspace: &Workspace, line: &str, edits: &[(&str, &str)]) -> Outc
         workspace.write("edited", "");
         command.join().unwrap()
     })
-}
-
-fn splay(workspace: &Workspace, line: &str) -> Outcome {
-    Outcome::of(workspace.splay(&line.split(' ').collect::<Vec<_>>()))
 }
 
 /// The last line of instance 1 in each seed.

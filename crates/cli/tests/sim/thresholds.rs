@@ -1,16 +1,11 @@
 //! Both sides of SPLAY's own bounds: a run either gives the same result, or says that a bound affected it.
 
 use crate::support::testbed::inside;
-use crate::support::{Outcome, Workspace};
+use crate::support::{Workspace, splay_with};
 
 const HEAD: &str = r#"require "splay.base"
 local check, messages = require "splay.check", require "splay.messages"
 "#;
-
-fn splay(workspace: &Workspace, line: &str, more: &[&str]) -> Outcome {
-    let words: Vec<&str> = line.split(' ').chain(more.iter().copied()).collect();
-    Outcome::of(workspace.splay(&words))
-}
 
 fn program(body: &str) -> Workspace {
     Workspace::with(&format!("{HEAD}{body}"))
@@ -64,11 +59,11 @@ fn a_power_failure_says_when_it_spares_unsynced_changes() {
     ] {
         let workspace = changing_files(changes);
         // Half of the failures keep all names, so it takes a few nodes.
-        splay(&workspace, "sim app.lua -n4 --for=2s", &[POWER_FAILURE]).ended(0);
+        splay_with(&workspace, "sim app.lua -n4 --for=2s", &[POWER_FAILURE]).ended(0);
         assert_eq!(has_reported_threshold(&workspace), is_affected, "{changes}");
     }
     let workspace = changing_files("append(1025) create(65)");
-    splay(&workspace, "sim app.lua --for=2s", &["--faults=at 1s restart all"]).ended(0);
+    splay_with(&workspace, "sim app.lua --for=2s", &["--faults=at 1s restart all"]).ended(0);
     assert!(!has_reported_threshold(&workspace), "the power stays on");
 }
 
@@ -76,7 +71,7 @@ fn a_power_failure_says_when_it_spares_unsynced_changes() {
 #[ignore = "full tier: slow"]
 fn a_hunt_warns_once_of_a_bound_that_only_its_faults_reach() {
     let line = "hunt app.lua -n2 --for=5s --count=20 --kinds=restart";
-    let outcome = splay(&changing_files("append(1025)"), line, &[]).ended(0);
+    let outcome = splay_with(&changing_files("append(1025)"), line, &[]).ended(0);
     assert_eq!(outcome.err.matches("spared unsynced data").count(), 1, "{outcome:?}");
 }
 
@@ -87,7 +82,7 @@ fn many_sockets_only_get_a_warning_if_dropped_ones_are_closed() {
             "local kept = {{}}
              for i = 1, {count} do kept[{keeps} and i or 1] = socket.udp() end"
         ));
-        splay(&workspace, "sim app.lua", &[]).ended(0);
+        splay_with(&workspace, "sim app.lua", &[]).ended(0);
         assert_eq!(has_reported_threshold(&workspace), is_affected, "{count} {keeps}");
     }
 }
@@ -107,7 +102,7 @@ fn yields_take_the_same_time_at_any_size() {
          end)",
     );
     for instances in [1, 33, 100] {
-        let outcome = splay(&workspace, &format!("sim app.lua -n{instances}"), &[]).ended(0);
+        let outcome = splay_with(&workspace, &format!("sim app.lua -n{instances}"), &[]).ended(0);
         assert_eq!(outcome.lines(), vec!["0 31 31 62 310"; instances]);
         assert!(!has_reported_threshold(&workspace));
     }
@@ -127,7 +122,7 @@ fn a_violation_amid_yields_gets_a_warning() {
          end)",
     );
     for (arguments, status, is_affected) in [("31", 0, false), ("32", 1, true), ("31 wrong", 1, false)] {
-        splay(&workspace, &format!("sim app.lua -n2 -- {arguments}"), &[]).ended(status);
+        splay_with(&workspace, &format!("sim app.lua -n2 -- {arguments}"), &[]).ended(status);
         assert_eq!(has_reported_threshold(&workspace), is_affected, "{arguments}");
     }
 }
@@ -151,8 +146,8 @@ fn every_answer_to_a_burst_has_its_cause() {
                end
              end)"
         ));
-        splay(&workspace, "sim app.lua -n2 --for=5s --record=a.rec", options).ended(0);
-        let listing = splay(&workspace, "replay a.rec --list --notes", &[]).ended(0).out;
+        splay_with(&workspace, "sim app.lua -n2 --for=5s --record=a.rec", options).ended(0);
+        let listing = splay_with(&workspace, "replay a.rec --list --notes", &[]).ended(0).out;
         let causes = listing.split("because of packet ").skip(1);
         let causes: Vec<u32> = causes
             .map(|rest| rest.split(|c: char| !c.is_ascii_digit()).next().unwrap().parse().unwrap())
@@ -184,7 +179,7 @@ fn a_hunt_loses_whole_sites_however_many_there_are() {
         }
         workspace.write("net.csv", &table);
         let line = format!("hunt app.lua -n{} --topology=net.csv --for=2s --count=8", 4 * sites);
-        splay(&workspace, &line, &["--kinds=crash"]).ended(1);
+        splay_with(&workspace, &line, &["--kinds=crash"]).ended(1);
         let outage = format!("crash {{1, {}, {}, {}}}", 1 + sites, 1 + 2 * sites, 1 + 3 * sites);
         let faults = workspace.result("original.faults");
         assert!(faults.contains(&outage), "{faults}");
@@ -209,7 +204,7 @@ fn a_hunt_says_when_it_ignores_injection_points() {
     // The last one has few kinds in each run, but different ones.
     for (arguments, is_affected) in [("400", false), ("600", true), ("400 random", true)] {
         let line = format!("hunt app.lua -n1 --for=2s --count=8 --kinds=pause -- {arguments}");
-        let outcome = splay(&workspace, &line, &[]).ended(0);
+        let outcome = splay_with(&workspace, &line, &[]).ended(0);
         assert_eq!(outcome.err.contains("so many kinds of messages"), is_affected, "{outcome:?}");
     }
 }
@@ -221,7 +216,7 @@ fn cyclon_says_when_a_hunt_is_too_large_for_its_recovery_check() {
     for (options, is_affected) in
         [("-n1000 --judge-after=9s", false), ("-n1001 --judge-after=9s", true), ("-n1001", false)]
     {
-        let outcome = splay(&workspace, &format!("sim cyclon --for=10ms {options}"), &[]);
+        let outcome = splay_with(&workspace, &format!("sim cyclon --for=10ms {options}"), &[]);
         assert_eq!(outcome.err.contains("doesn't check recovery"), is_affected, "{outcome:?}");
     }
 }
@@ -244,7 +239,7 @@ fn suspects_recover_as_soon_however_many_were_lost() {
     );
     for count in ["32", "33", "500"] {
         assert_eq!(
-            splay(&workspace, "sim app.lua --for=60s --", &[count]).ended(0).lines(),
+            splay_with(&workspace, "sim app.lua --for=60s --", &[count]).ended(0).lines(),
             ["5"],
             "{count}"
         );
@@ -269,7 +264,7 @@ fn a_run_says_when_dead_suspects_displace_the_last_live_one() {
             let arguments = format!("-- {suspects}{list}");
             let faults = format!("at 1s crash {{{dead}}}");
             let more: Vec<&str> = [faults.as_str()].into_iter().chain(arguments.split(' ')).collect();
-            splay(&workspace, "sim app.lua -n40 --for=3s --faults", &more).ended(0);
+            splay_with(&workspace, "sim app.lua -n40 --for=3s --faults", &more).ended(0);
             assert_eq!(has_reported_threshold(&workspace), is_affected, "{suspects} {dead}{list}");
         }
     }
@@ -279,7 +274,7 @@ fn a_run_says_when_dead_suspects_displace_the_last_live_one() {
 fn a_small_experiment_with_a_shared_state_accepts_garbage() {
     let workspace = program("");
     workspace.write("e.toml", "app = 'app.lua'\ninstances = 5\nlua_states = 'shared'\ngarbage = '50%'");
-    splay(&workspace, "experiment run e.toml", &[]).ended(0);
+    splay_with(&workspace, "experiment run e.toml", &[]).ended(0);
 }
 
 #[test]
@@ -310,7 +305,7 @@ mod long {
              end)",
         );
         for (instructions, is_affected) in [("1e3", false), ("2e8", true)] {
-            let outcome = splay(&workspace, "hunt app.lua -n1 --for=5s --", &[instructions]).ended(1);
+            let outcome = splay_with(&workspace, "hunt app.lua -n1 --for=5s --", &[instructions]).ended(1);
             assert_eq!(
                 outcome.err.contains("ignores its variables after 1.000 s"),
                 is_affected,
@@ -339,7 +334,7 @@ mod long {
         );
         for instances in [12, 13, 40] {
             let line = format!("hunt app.lua -n{instances} --for=2s --count=60 --kinds=restart");
-            let outcome = splay(&workspace, &line, &[]).ended(1);
+            let outcome = splay_with(&workspace, &line, &[]).ended(1);
             assert!(outcome.err.contains("violated: most nodes are whole"), "{outcome:?}");
             assert_eq!(outcome.err.contains("restarts at most 12 nodes"), instances > 12, "{outcome:?}");
         }

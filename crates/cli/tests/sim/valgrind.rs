@@ -65,8 +65,10 @@ mod long {
     #[ignore = "long tier"]
     fn the_cache_of_exposed_states_keeps_its_strings_alive() {
         if is_installed("valgrind") {
-            under("memcheck", include_str!("../checks/vacuity/collected_state.lua"), "sim app.lua -n1").ended(0);
-            under("memcheck", include_str!("../checks/vacuity/states.lua"), "sim app.lua -n1 --for=3s").ended(0);
+            under("memcheck", include_str!("../checks/vacuity/collected_state.lua"), "sim app.lua -n1")
+                .ended(0);
+            under("memcheck", include_str!("../checks/vacuity/states.lua"), "sim app.lua -n1 --for=3s")
+                .ended(0);
         }
     }
 

@@ -112,6 +112,22 @@ impl Workspace {
     }
 }
 
+/// Runs `splay LINE`, whose words have blanks between them.
+pub fn splay(workspace: &Workspace, line: &str) -> Outcome {
+    splay_with(workspace, line, &[])
+}
+
+/// The same, followed by words that may contain blanks.
+pub fn splay_with(workspace: &Workspace, line: &str, more: &[&str]) -> Outcome {
+    Outcome::of(workspace.splay(&Vec::from_iter(line.split_whitespace().chain(more.iter().copied()))))
+}
+
+/// Like [`splay`], for a command that must succeed.
+#[track_caller]
+pub fn succeeds(workspace: &Workspace, line: &str) -> Outcome {
+    splay(workspace, line).ended(0)
+}
+
 /// Output and exit status of a command.
 #[derive(Debug)]
 pub struct Outcome {

@@ -204,8 +204,7 @@ fn check(address: &str, acknowledged: &BTreeMap<String, u64>) {
 
 /// Runs the tests of the patterns with a server outside of the program.
 fn patterns_work(address: &str) {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../services/tests/etcd/etcd_patterns_test.lua");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../services/tests/etcd/etcd_patterns_test.lua");
     let mut command = Workspace::new().splay(&["lua", file.to_str().expect("a path")]);
     let outcome = Outcome::of({
         command.env("ETCD", format!("http://{address}")).current_dir(file.parent().expect("a folder"));
