@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use splay_model::ListType;
 use splay_model::churn::{ChurnEvent, ChurnProgress, ChurnSchedule, NodeAction};
-use splay_protocol::api::{CHURN_NOT_KEPT, EXTRA_STEP_BITS, InstanceState, JobState, NO_SEAT};
+use splay_protocol::api::{ChurnFlaw, EXTRA_STEP_BITS, InstanceState, JobState};
 use splay_protocol::session::{Action as StepAction, Agenda, AgendaStep, JobRef, StopOrder, ToSplayd};
 
 use super::wording::counted;
@@ -350,13 +350,15 @@ impl State {
                 "no splayd has room"
             };
             let mut text = format!(
-                "{NO_SEAT} {}: the spares are used up (`--factor`), and {why}",
+                "no seat for {}: the spares are used up (`--factor`), and {why}",
                 counted(count as u32, "instance")
             );
+            let mut flaw = None;
             if needs_vacant_positions(job) {
-                text = format!("{CHURN_NOT_KEPT}: {text}");
+                text = format!("the churn differed from its schedule: {text}");
+                flaw = Some(ChurnFlaw::NoSeat);
             }
-            self.add_event(now, id, JobEventKind::Note { text });
+            self.add_event(now, id, JobEventKind::Note { text, flaw });
         }
     }
 

@@ -243,7 +243,7 @@ impl State {
         job.progress.excluded.insert(splayd.to_owned());
         self.changed.progress.insert(id.to_owned());
         self.changed.hosts.insert((id.to_owned(), splayd.to_owned()));
-        self.add_event(now, id, JobEventKind::Note { text: format!("{}: {why}", self.splayd_name(splayd)) });
+        self.add_event(now, id, JobEventKind::note(format!("{}: {why}", self.splayd_name(splayd))));
         self.free_seats(now, splayd, cancelled as u32);
     }
 
@@ -257,7 +257,7 @@ impl State {
         job.rebuild_seat_index();
         self.changed.progress.insert(id.to_owned());
         self.changed.hosts.insert((id.to_owned(), splayd.to_owned()));
-        self.add_event(now, id, JobEventKind::Note { text: format!("{}: {why}", self.splayd_name(splayd)) });
+        self.add_event(now, id, JobEventKind::note(format!("{}: {why}", self.splayd_name(splayd))));
         self.release_host(now, id, splayd);
     }
 

@@ -89,7 +89,7 @@ impl State {
                 "{}: {left_out} steps of instances that have moved there are left out",
                 self.splayd_name(splayd)
             );
-            self.add_event(now, id, JobEventKind::Note { text });
+            self.add_event(now, id, JobEventKind::note(text));
         }
     }
 

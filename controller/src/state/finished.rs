@@ -64,11 +64,7 @@ impl State {
         job.progress.removed_us = Some(now);
         self.storage.remove(id);
         self.changed.progress.insert(id.to_owned());
-        self.add_event(
-            now,
-            id,
-            JobEventKind::Note { text: format!("its logs and results were removed: {why}") },
-        );
+        self.add_event(now, id, JobEventKind::note(format!("its logs and results were removed: {why}")));
         self.actions.push(Action::RemoveJobData(id.to_owned()));
         self.store_summary(id);
         Ok(())

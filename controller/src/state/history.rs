@@ -26,7 +26,7 @@ fn size_of_event(what: &JobEventKind) -> u64 {
         JobEventKind::State { why: text, .. }
         | JobEventKind::InstanceEnded { detail: text, .. }
         | JobEventKind::Limit { limit: text, .. }
-        | JobEventKind::Note { text } => text.len(),
+        | JobEventKind::Note { text, .. } => text.len(),
         JobEventKind::Started { .. } | JobEventKind::Moved { .. } => 0,
     };
     EVENT_BYTES + text as u64
@@ -48,7 +48,7 @@ impl State {
             progress.history_bytes = fits.then_some(bytes);
             if progress.history_bytes.is_none() {
                 let text = "the history is full: of later events, only changes of state are kept".to_owned();
-                what = JobEventKind::Note { text };
+                what = JobEventKind::note(text);
             }
         }
         progress.events += 1;

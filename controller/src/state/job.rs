@@ -14,7 +14,7 @@ use splay_model::Node;
 use splay_model::churn::{ChurnProgress, ChurnSchedule};
 use splay_model::message_kind::CountsByKind;
 use splay_model::seed::Seed;
-use splay_protocol::api::{FileInfo, InstanceState, JobState, LogsInfo};
+use splay_protocol::api::{FileInfo, InstanceState, JobState, KillCause, LogsInfo};
 use splay_protocol::release::RELEASE;
 use splay_protocol::session::{Ending, EtcdAccess, UsageTotals};
 use splay_protocol::submission::Submission;
@@ -23,7 +23,7 @@ use super::spread::DelayHistogram;
 use super::{MembershipUpdates, Micros, SharedLinkLoads};
 use crate::stored::{
     List, Optional, StoredEnding, StoredEtcdAccess, StoredFile, StoredInstanceState, StoredJobState,
-    StoredLogsInfo, StoredSubmission, StoredUsage,
+    StoredKillCause, StoredLogsInfo, StoredSubmission, StoredUsage,
 };
 
 /// Description of a job. It never changes after the submission.
@@ -105,6 +105,8 @@ pub struct JobProgress {
     pub state: JobState,
     /// Reason for the state, for people.
     pub why: String,
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "Optional::<StoredKillCause>")]
+    pub kill_cause: Option<KillCause>,
     /// Time of the last change of state.
     pub since_us: Micros,
     /// End of the state at the latest, if there is a limit.
@@ -224,6 +226,7 @@ impl JobProgress {
         JobProgress {
             state: JobState::Queued,
             why: String::new(),
+            kill_cause: None,
             since_us: now,
             deadline_us: None,
             start_at_us: None,

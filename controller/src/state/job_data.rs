@@ -62,7 +62,7 @@ impl State {
             if logs.shortage.is_none() {
                 logs.shortage = Some(shortage);
                 let text = format!("log lines are not kept: {}", shortage.reason());
-                self.add_event(now, id, JobEventKind::Note { text });
+                self.add_event(now, id, JobEventKind::note(text));
             }
             return;
         }

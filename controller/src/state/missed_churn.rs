@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use splay_model::churn::{ChurnEvent, NodeAction};
-use splay_protocol::api::CHURN_NOT_KEPT;
+use splay_protocol::api::ChurnFlaw;
 use splay_protocol::session::Ending;
 
 use super::churn::step_time;
@@ -58,7 +58,9 @@ impl State {
             0 => format!("an event was {late_seconds:.0} s late"),
             count => format!("{} missed events", counted(count as u32, "instance")),
         };
-        let text = format!("{CHURN_NOT_KEPT}: {what}, because a machine was cut off or overloaded");
-        self.add_event(now, id, JobEventKind::Note { text });
+        let text = format!(
+            "the churn differed from its schedule: {what}, because a machine was cut off or overloaded"
+        );
+        self.add_event(now, id, JobEventKind::Note { text, flaw: Some(ChurnFlaw::MissedEvents) });
     }
 }

@@ -641,6 +641,7 @@ impl State {
             invariants::check_transition(id, job.progress.state, to);
         }
         let stopped = if job.progress.state == JobState::Stopping { job.progress.since_us } else { now };
+        let kill_cause = job.progress.kill_cause;
         job.progress.state = to;
         job.progress.why.clone_from(&why);
         job.progress.since_us = now;
@@ -663,7 +664,7 @@ impl State {
         if to.is_final() {
             self.note_missed_churn(now, id, stopped);
         }
-        self.add_event(now, id, JobEventKind::State { state: to, why });
+        self.add_event(now, id, JobEventKind::State { state: to, why, kill_cause });
         if to.is_final() {
             self.set_timer(now.saturating_add(self.timing.keep), Timer::Job(id.to_owned()));
             let hosts: Vec<String> = self.jobs[id].hosts.keys().cloned().collect();

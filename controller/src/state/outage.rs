@@ -44,7 +44,7 @@ impl State {
         let concerned = |job: &&Job| job.active_hosts().any(|(splayd, _)| self.offline.contains(splayd));
         let ids: Vec<String> = self.jobs.values().filter(concerned).map(|job| job.spec.id.clone()).collect();
         for id in ids {
-            self.add_event(now, &id, JobEventKind::Note { text: text.clone() });
+            self.add_event(now, &id, JobEventKind::note(text.clone()));
         }
     }
 
@@ -84,7 +84,7 @@ impl State {
             format!("the job takes back {}", counted(instances, "instance"))
         };
         let text = format!("{}: it is online again; {what}", self.splayd_name(splayd));
-        self.add_event(now, id, JobEventKind::Note { text });
+        self.add_event(now, id, JobEventKind::note(text));
     }
 
     /// Undoes the loss of a splayd. Returns the number of instances that counted as lost. The reports that follow say which of

@@ -79,7 +79,7 @@ impl State {
                 "{name}: {missing} reports are missing, because the controller's data are older than them: \
                  instances may count as lost, and lines and results may be missing"
             );
-            self.add_event(now, &id, JobEventKind::Note { text });
+            self.add_event(now, &id, JobEventKind::note(text));
         }
     }
 
@@ -90,7 +90,7 @@ impl State {
         job.bad_reports += 1;
         if is_power_of_ten(job.bad_reports) {
             let text = format!("{}: {text}", self.splayd_name(splayd));
-            self.add_event(now, id, JobEventKind::Note { text });
+            self.add_event(now, id, JobEventKind::note(text));
         }
     }
 
@@ -117,7 +117,7 @@ impl State {
                 };
                 let (name, lines, bytes) = (self.splayd_name(splayd), event.lines, event.bytes);
                 let text = format!("{name}: dropped {lines} log lines of {bytes} bytes: {why}");
-                return self.add_event(now, &id, JobEventKind::Note { text });
+                return self.add_event(now, &id, JobEventKind::note(text));
             }
             SplaydEvent::Result(part) => return self.add_result(now, splayd, &id, part),
             SplaydEvent::ResultDropped(file) => return self.result_dropped(now, splayd, file),
@@ -291,7 +291,7 @@ impl State {
         self.add_event(
             now,
             id,
-            JobEventKind::Note { text: format!("{}: jobd has ended: {how}", self.splayd_name(splayd)) },
+            JobEventKind::note(format!("{}: jobd has ended: {how}", self.splayd_name(splayd))),
         );
         self.record_interruption(id, splayd);
         self.end_lost_instances(now, splayd, id);

@@ -150,7 +150,7 @@ impl State {
             let so_far =
                 if count > 1 { format!("; {count} files are left out so far") } else { String::new() };
             let text = format!("result file `{path}` of instance {position} is not stored: {why}{so_far}");
-            self.add_event(now, id, JobEventKind::Note { text });
+            self.add_event(now, id, JobEventKind::note(text));
         }
         let named = count <= MAX_NAMED_MISSING;
         self.actions.push(Action::LeaveOutResult { job: id.to_owned(), file, named });

@@ -1,6 +1,6 @@
 //! From the start to the end of a job: the common start, the time limit, and the stop.
 
-use splay_protocol::api::TIME_LIMIT;
+use splay_protocol::api::KillCause;
 use splay_protocol::api::{InstanceState, JobState, SplaydState, thread_deaths};
 use splay_protocol::release::RELEASE;
 use splay_protocol::session::{Ending, StartOrder, StopOrder, ToSplayd};
@@ -32,7 +32,7 @@ impl State {
         if job.spec.is_reseeded {
             let text = "the job was stored with `--seeding 1`, which no longer exists, so its seed now gives different \
                         random numbers";
-            self.add_event(now, id, JobEventKind::Note { text: text.to_owned() });
+            self.add_event(now, id, JobEventKind::note(text.to_owned()));
         }
         let why = format!(
             "all instances are loaded; the job starts in {:.1} s",
@@ -112,7 +112,9 @@ impl State {
             && !is_delivering
             && progress.start_at_us.is_some_and(|start| at >= start.saturating_add(micros(limit)));
         if is_due {
-            self.stop_job(now, id, JobState::Killed, format!("{TIME_LIMIT} of {limit} s"));
+            self.jobs.get_mut(id).expect("it was there above").progress.kill_cause =
+                Some(KillCause::TimeLimit);
+            self.stop_job(now, id, JobState::Killed, format!("it reached its time limit of {limit} s"));
         }
         is_due
     }
@@ -144,7 +146,7 @@ impl State {
         if job.spec.ends_when_broken {
             self.stop_job(now, id, JobState::Failed, why);
         } else {
-            self.add_event(now, id, JobEventKind::Note { text: why });
+            self.add_event(now, id, JobEventKind::note(why));
         }
     }
 
@@ -206,7 +208,7 @@ impl State {
                     "{}: no report within `timing.drain`, so lines and results may be missing",
                     awaited.join(", ")
                 );
-                self.add_event(now, id, JobEventKind::Note { text });
+                self.add_event(now, id, JobEventKind::note(text));
                 self.set_job_state(now, id, state, why, None);
             }
         }
@@ -255,6 +257,7 @@ impl State {
         let job = self.jobs.get_mut(id).ok_or_else(|| Rejected::NoJob(id.to_owned()))?;
         if job.progress.state < JobState::Stopping {
             job.progress.grace_us = grace_us;
+            job.progress.kill_cause = Some(KillCause::Request);
         }
         match job.progress.state {
             JobState::Queued | JobState::Deploying | JobState::Loading => {
@@ -308,7 +311,7 @@ impl State {
         let silent: Vec<String> = job.active_hosts().map(|(splayd, _)| splayd.clone()).collect();
         for splayd in silent {
             let text = format!("{}: it did not report the end of the job", self.splayd_name(&splayd));
-            self.add_event(now, id, JobEventKind::Note { text });
+            self.add_event(now, id, JobEventKind::note(text));
             let at = self.last_message(&splayd).map_or(stopped, |heard| heard.min(stopped));
             self.lose_instances(at, id, &splayd, "its splayd did not report the end");
         }
@@ -329,7 +332,7 @@ impl State {
         host.phase = HostPhase::Lost;
         self.changed.hosts.insert((id.to_owned(), splayd.to_owned()));
         self.free_seats(now, splayd, freed);
-        self.add_event(now, id, JobEventKind::Note { text: format!("{}: {why}", self.splayd_name(splayd)) });
+        self.add_event(now, id, JobEventKind::note(format!("{}: {why}", self.splayd_name(splayd))));
         let is_silent = self.splayds.get(splayd).is_some_and(|known| known.state == SplaydState::Lost);
         self.lose_instances(self.last_message(splayd).filter(|_| is_silent).unwrap_or(now), id, splayd, why);
         self.vacate_positions(id, splayd);

@@ -264,7 +264,7 @@ impl Simulation {
 
     fn notes(&self) -> Vec<&str> {
         let notes = self.events.iter().filter_map(|event| match event {
-            JobEventKind::Note { text } => Some(text.as_str()),
+            JobEventKind::Note { text, .. } => Some(text.as_str()),
             _ => None,
         });
         notes.collect()
@@ -595,6 +595,6 @@ fn the_history_says_once_that_an_instance_has_no_seat() {
     sim.apply(Input::Revoke("s1".into()));
     sim.sleep(30.0);
     let notes = sim.notes();
-    let flaw = format!("{}: no seat for 1 instance:", splay_protocol::api::CHURN_NOT_KEPT);
+    let flaw = "the churn differed from its schedule: no seat for 1 instance:".to_owned();
     assert_eq!(notes.iter().filter(|text| text.starts_with(&flaw)).count(), 1, "{notes:?}");
 }

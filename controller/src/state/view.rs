@@ -78,6 +78,7 @@ impl State {
             owner: job.spec.owner.clone(),
             state,
             why: job.progress.why.clone(),
+            kill_cause: job.progress.kill_cause,
             instances: job.instances(),
             running: seats().filter(|seat| seat.state == InstanceState::Running).count() as u32,
             finished: unmarked().filter(finished).count() as u32,

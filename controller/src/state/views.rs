@@ -75,7 +75,7 @@ impl State {
         if is_first_loss {
             let text = "the database has no room for the instances' views, so the overlay is incomplete or out \
                         of date; `splay delete JOB` makes room";
-            self.add_event(now, id, JobEventKind::Note { text: text.to_owned() });
+            self.add_event(now, id, JobEventKind::note(text.to_owned()));
         }
     }
 }

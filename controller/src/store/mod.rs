@@ -437,7 +437,8 @@ impl Store {
         for row in query.fetch_all(&self.write).await? {
             let spec = parse_record::<JobSpec>("jobs", row.try_get(0)?);
             let progress = parse_record::<JobProgress>("job_states", row.try_get(1)?);
-            let (Some(spec), Some(progress)) = (set_aside(spec), set_aside(progress)) else { continue };
+            let (Some(spec), Some(mut progress)) = (set_aside(spec), set_aside(progress)) else { continue };
+            crate::stored::complete_kill_cause(&mut progress.kill_cause, progress.state, &progress.why);
             let churn = spec.followed_churn.as_ref().or(spec.submission.churn.as_ref());
             let churn = churn.map(|churn| expand_schedule(churn, spec.seed())).transpose();
             let Some(churn) = set_aside(churn.map_err(|error| StoreError::Record("jobs", error))) else {

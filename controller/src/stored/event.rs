@@ -1,11 +1,12 @@
 //! Events in the history of a job.
 
 use serde::{Deserialize, Serialize};
-use splay_protocol::api::{JobEvent, JobEventKind, JobState};
+use splay_protocol::api::{ChurnFlaw, JobEvent, JobEventKind, JobState, KillCause};
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 
 use super::form::Optional;
 use super::job::{StoredEnding, StoredJobState, StoredOwnEnd, StoredUsage};
+use super::reasons::{StoredChurnFlaw, StoredKillCause};
 
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "JobEvent")]
@@ -23,6 +24,8 @@ enum StoredEventKind {
         #[serde(with = "StoredJobState")]
         state: JobState,
         why: String,
+        #[serde(default, skip_serializing_if = "Option::is_none", with = "Optional::<StoredKillCause>")]
+        kill_cause: Option<KillCause>,
     },
     Started {
         position: u32,
@@ -54,5 +57,7 @@ enum StoredEventKind {
     },
     Note {
         text: String,
+        #[serde(default, skip_serializing_if = "Option::is_none", with = "Optional::<StoredChurnFlaw>")]
+        flaw: Option<ChurnFlaw>,
     },
 }

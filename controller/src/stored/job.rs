@@ -2,11 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 use splay_protocol::api::{
-    FileInfo, InstanceState, JobCheck, JobState, JobSummary, LogShortage, LogsInfo, Verdict,
+    FileInfo, InstanceState, JobCheck, JobState, JobSummary, KillCause, LogShortage, LogsInfo, Verdict,
 };
 use splay_protocol::session::{Ending, EtcdAccess, OwnEnd, UsageTotals};
 
 use super::form::Optional;
+use super::reasons::StoredKillCause;
 
 #[derive(Serialize, Deserialize)]
 #[serde(remote = "JobState", rename_all = "snake_case")]
@@ -135,6 +136,8 @@ pub struct StoredSummary {
     #[serde(with = "StoredJobState")]
     state: JobState,
     why: String,
+    #[serde(default, skip_serializing_if = "Option::is_none", with = "Optional::<StoredKillCause>")]
+    kill_cause: Option<KillCause>,
     instances: u32,
     running: u32,
     finished: u32,

@@ -5,11 +5,14 @@
 mod event;
 mod form;
 mod job;
+mod reasons;
 mod splayd;
 mod submission;
 
 use serde::{Deserializer, Serializer};
-use splay_protocol::api::{FileInfo, JobCheck, JobEvent, JobState, JobSummary, LogShortage, SplaydState};
+use splay_protocol::api::{
+    ChurnFlaw, FileInfo, JobCheck, JobEvent, JobState, JobSummary, KillCause, LogShortage, SplaydState,
+};
 use splay_protocol::session::{Ending, EtcdAccess, OwnEnd, UsageTotals};
 use splay_protocol::submission::Near;
 use splay_protocol::submission::Submission;
@@ -21,19 +24,21 @@ pub use job::{
     StoredLogsInfo, StoredSummary, StoredUsage, StoredVerdict,
 };
 use job::{StoredLogShortage, StoredOwnEnd};
+use reasons::{StoredChurnFlaw, complete_event, complete_summary};
+pub use reasons::{StoredKillCause, complete_kill_cause};
 pub use splayd::{StoredSplaydInfo, StoredSplaydState};
 use submission::StoredNear;
 pub use submission::StoredSubmission;
 
 macro_rules! forms {
-    ($($form:ty => $value:ty;)*) => {$(
+    ($($form:ty => $value:ty $(, $complete:ident)?;)*) => {$(
         impl Form<$value> for $form {
             fn write<S: Serializer>(value: &$value, serializer: S) -> Result<S::Ok, S::Error> {
                 <$form>::serialize(value, serializer)
             }
 
             fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<$value, D::Error> {
-                <$form>::deserialize(deserializer)
+                <$form>::deserialize(deserializer)$(.map($complete))?
             }
         }
     )*};
@@ -41,17 +46,19 @@ macro_rules! forms {
 
 forms! {
     StoredCheck => JobCheck;
+    StoredChurnFlaw => ChurnFlaw;
     StoredEnding => Ending;
     StoredEtcdAccess => EtcdAccess;
-    StoredEvent => JobEvent;
+    StoredEvent => JobEvent, complete_event;
     StoredFile => FileInfo;
     StoredJobState => JobState;
+    StoredKillCause => KillCause;
     StoredLogShortage => LogShortage;
     StoredNear => Near;
     StoredOwnEnd => OwnEnd;
     StoredSplaydState => SplaydState;
     StoredSubmission => Submission;
-    StoredSummary => JobSummary;
+    StoredSummary => JobSummary, complete_summary;
     StoredUsage => UsageTotals;
 }
 

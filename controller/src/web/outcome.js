@@ -6,10 +6,10 @@ import { h } from "./dom.js";
 
 /**
  * The API counts a job at its time limit as killed, but that is the usual way to end a measurement.
- * @param {{state: string, why: string}} job
+ * @param {{state: string, kill_cause?: string}} job
  */
-export function shownState({ state, why }) {
-  return state === "killed" && why.startsWith("it reached its time limit") ? "ended" : state;
+export function shownState({ state, kill_cause }) {
+  return state === "killed" && kill_cause === "time_limit" ? "ended" : state;
 }
 
 /** @param {JobSummary} job */

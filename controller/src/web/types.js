@@ -7,6 +7,7 @@
  * @property {string} owner
  * @property {string} state
  * @property {string} why
+ * @property {string} [kill_cause]
  * @property {string} verdict
  * @property {number} instances
  * @property {number} running
@@ -65,7 +66,7 @@
 
 /**
  * @typedef {{number: number, at: number} & (
- *   {kind: "state", state: string, why: string}
+ *   {kind: "state", state: string, why: string, kill_cause?: string}
  *   | {kind: "started", position: number, step: number}
  *   | {kind: "instance_ended", position: number, step: number, ending: string, detail: string}
  *   | {kind: "limit", position: number, limit: string, allowed: number, reached: number}

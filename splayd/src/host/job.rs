@@ -350,7 +350,7 @@ impl LocalJob {
             return None;
         }
         if self.ends_at_us.is_some_and(|end| local_us() >= to_local(end).saturating_add(STOP_ORDER_US)) {
-            return Some(splay_protocol::api::TIME_LIMIT.to_owned());
+            return Some("it reached its time limit".to_owned());
         }
         self.deadline
             .filter(|deadline| now >= *deadline)

@@ -20,8 +20,8 @@ use splay_protocol::job_reports::ReportKind;
 use splay_protocol::log_lines::LineKind;
 use splay_protocol::session::{Ending, ThreadDied, UsageTotals};
 use splay_runtime::host::{
-    FileNote, FileNotes, INSTANCE_CONTINUES, OutputStream, ProgramSeed, Event, EventKind, ResourceUsage, Sample,
-    SampleLine,
+    Event, EventKind, FileNote, FileNotes, INSTANCE_CONTINUES, OutputStream, ProgramSeed, ResourceUsage,
+    Sample, SampleLine,
 };
 
 use super::WriterMessage;

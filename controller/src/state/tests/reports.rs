@@ -465,7 +465,7 @@ fn the_histories_and_views_of_a_user_share_half_of_the_room() {
     let write = |sim: &mut Simulation, job: &str| {
         sim.events.clear();
         for _ in 0..100 {
-            sim.state.add_event(sim.now, job, JobEventKind::Note { text: "x".repeat(10_000) });
+            sim.state.add_event(sim.now, job, JobEventKind::note("x".repeat(10_000)));
         }
         sim.settle();
         sim.notes().iter().filter(|note| note.starts_with('x')).count()

@@ -100,7 +100,7 @@ pub fn list(args: JobsArgs) -> Result<ExitCode, Failure> {
         ]);
         for job in jobs {
             // Scripts count the columns, so an outcome that says more than the state goes in the last one.
-            let (state, outcome) = (reached_state_text(job.state, &job.why), outcome_text(job));
+            let (state, outcome) = (reached_state_text(job.state, job.kill_cause), outcome_text(job));
             let why = if outcome == state { job.why.clone() } else { format!("{outcome} ({})", job.why) };
             table.row([
                 job.id.clone(),
@@ -391,10 +391,12 @@ fn history(job: &Job) -> String {
     let mut table = Table::new(&["TIME", ">AFTER", "WHAT"]);
     for event in &job.history {
         let what = match &event.what {
-            JobEventKind::State { state, why } if why.is_empty() => state_text(*state),
-            JobEventKind::State { state, why } => format!("{} ({why})", reached_state_text(*state, why)),
+            JobEventKind::State { state, why, .. } if why.is_empty() => state_text(*state),
+            JobEventKind::State { state, why, kill_cause } => {
+                format!("{} ({why})", reached_state_text(*state, *kill_cause))
+            }
             JobEventKind::Moved { position, from, to } => move_text(*position, from, to),
-            JobEventKind::Note { text } => text.clone(),
+            JobEventKind::Note { text, .. } => text.clone(),
             JobEventKind::Started { .. }
             | JobEventKind::InstanceEnded { .. }
             | JobEventKind::Limit { .. } => continue,

@@ -1,6 +1,6 @@
 //! The end of a job as an exit status and as text. Pure.
 
-use splay_protocol::api::{JobState, JobSummary, TIME_LIMIT};
+use splay_protocol::api::{JobState, JobSummary, KillCause};
 
 /// Exit statuses of `--wait`, for `--help`.
 pub const STATUSES: &str = "\
@@ -35,22 +35,22 @@ pub fn state_text(state: JobState) -> String {
 }
 
 /// The API counts a job at its time limit as killed, but that is the usual way to end a measurement.
-pub fn shown_state(state: JobState, why: &str) -> JobState {
-    if state == JobState::Killed && why.starts_with(TIME_LIMIT) { JobState::Ended } else { state }
+fn shown_state(state: JobState, cause: Option<KillCause>) -> JobState {
+    if state == JobState::Killed && cause == Some(KillCause::TimeLimit) { JobState::Ended } else { state }
 }
 
-pub fn reached_state_text(state: JobState, why: &str) -> String {
-    state_text(shown_state(state, why))
+pub fn reached_state_text(state: JobState, cause: Option<KillCause>) -> String {
+    state_text(shown_state(state, cause))
 }
 
 /// Whether the list of jobs describes this one with the name of `state`. Failed instances make a job `failed` too.
 pub fn is_listed_as(job: &JobSummary, state: JobState) -> bool {
-    shown_state(job.state, &job.why) == state || state == JobState::Failed && job.has_failures()
+    shown_state(job.state, job.kill_cause) == state || state == JobState::Failed && job.has_failures()
 }
 
 /// What became of a job. `outcome` in the controller's `web/outcome.js` uses the same words.
 pub fn outcome_text(job: &JobSummary) -> String {
-    match shown_state(job.state, &job.why) {
+    match shown_state(job.state, job.kill_cause) {
         state @ (JobState::Running | JobState::Ended) if job.has_failures() => {
             format!("{} with failures", state.name())
         }
@@ -119,6 +119,7 @@ mod tests {
         ] {
             let job = serde_json::json!({
                 "id": "7", "name": "", "owner": "", "state": state, "why": why, "instances": 4, "running": 0,
+                "kill_cause": (why == limit).then_some(KillCause::TimeLimit),
                 "finished": finished, "failed": failed, "submitted_at": 1.0, "started_at": 2.0, "ended_at": 3.0,
             });
             let reason = if why.is_empty() { String::new() } else { format!(" ({why})") };
@@ -143,6 +144,7 @@ mod tests {
         ] {
             let job = serde_json::json!({
                 "id": "7", "name": "", "owner": "", "state": state, "why": why, "instances": 4, "running": 0,
+                "kill_cause": (why == limit).then_some(KillCause::TimeLimit),
                 "finished": 0, "failed": failed, "thread_errors": thread_errors, "submitted_at": 1.0,
             });
             let job = serde_json::from_value(job).unwrap();

@@ -18,13 +18,12 @@ pub use accounts::{
     NewToken, NewUser, Role, Token, User,
 };
 pub use jobs::{
-    CHURN_NOT_KEPT, ChurnReport, EXTRA_STEP_BITS, FileInfo, Instance, InstanceState, Job, JobCounters,
-    JobKey, JobState, JobSummary, NO_SEAT, QueuePlace, SeatHolder, Spread, TIME_LIMIT, scheduled_event,
-    thread_deaths,
+    ChurnReport, EXTRA_STEP_BITS, FileInfo, Instance, InstanceState, Job, JobCounters, JobKey, JobState,
+    JobSummary, KillCause, QueuePlace, SeatHolder, Spread, scheduled_event, thread_deaths,
 };
 pub use outcome::{
-    Fetched, JobEvent, JobEventKind, LogLine, LogShortage, LogsInfo, MissingResult, MissingResults,
-    ResultFile,
+    ChurnFlaw, Fetched, JobEvent, JobEventKind, LogLine, LogShortage, LogsInfo, MissingResult,
+    MissingResults, ResultFile,
 };
 pub use refusal::{ErrorBody, ErrorCode, ErrorDetail};
 pub use splayds::{

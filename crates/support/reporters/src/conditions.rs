@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use splay_model::departure::{Cause, Departure, Severity};
 use splay_model::host::HostRecord;
-use splay_protocol::api::{CHURN_NOT_KEPT, Job, JobEventKind, NO_SEAT};
+use splay_protocol::api::{ChurnFlaw, Job, JobEventKind};
 use splay_protocol::job_reports::ReportKind;
 
 use crate::machines::{MAX_CLOCK_ERROR, MachineClock, Outage};
@@ -21,11 +21,11 @@ const NOTABLE_UNCERTAINTY: Duration = Duration::from_millis(1);
 const SILENCE_EFFECT: Duration = Duration::from_secs(5);
 
 /// What a note in a job's history means for its results.
-pub fn departure_of_note(text: &str) -> Departure {
-    match text.strip_prefix(CHURN_NOT_KEPT) {
-        Some(reason) if reason.contains(NO_SEAT) => Departure::flaw(Cause::Machine, text),
+pub fn departure_of_note(text: &str, flaw: Option<ChurnFlaw>) -> Departure {
+    match flaw {
+        Some(ChurnFlaw::NoSeat) => Departure::flaw(Cause::Machine, text),
         // A program that keeps its worker busy delays churn too. A machine that stalls or is cut off reports that itself.
-        Some(_) => Departure::flaw(Cause::Unknown, text),
+        Some(ChurnFlaw::MissedEvents) => Departure::flaw(Cause::Unknown, text),
         None => Departure::warning(Cause::Unknown, text),
     }
 }

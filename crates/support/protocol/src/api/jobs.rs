@@ -9,15 +9,6 @@ use super::verdict::{JobCheck, Verdict};
 use crate::session::{Ending, UsageTotals};
 use crate::submission::Submission;
 
-/// How the controller begins the reason of a job that it has stopped after `max_time`.
-pub const TIME_LIMIT: &str = "it reached its time limit";
-
-/// How the controller begins the note that events of a job's churn were far too late, or never happened.
-pub const CHURN_NOT_KEPT: &str = "the churn differed from its schedule";
-
-/// How the controller begins to say that the instances of a lost machine have nowhere to go. It can follow [`CHURN_NOT_KEPT`].
-pub const NO_SEAT: &str = "no seat for";
-
 /// The low bits of a churn step count extra steps, which restart the instances of a lost splayd.
 pub const EXTRA_STEP_BITS: u32 = 10;
 
@@ -81,6 +72,16 @@ impl JobState {
     }
 }
 
+/// What has made the controller kill a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum KillCause {
+    /// The job has run for its `max_time`.
+    TimeLimit,
+    /// A user or an operator has asked for it.
+    Request,
+}
+
 /// A job in a list: `GET /jobs`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct JobSummary {
@@ -94,6 +95,9 @@ pub struct JobSummary {
     pub state: JobState,
     /// Human-readable reason for the state, including the relevant numbers.
     pub why: String,
+    /// Absent unless the job has been killed, or is being stopped for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kill_cause: Option<KillCause>,
     /// Number of instances.
     pub instances: u32,
     /// Number of running instances.
@@ -125,7 +129,7 @@ pub struct JobSummary {
 impl JobSummary {
     /// Whether the job is over because it reached its time limit.
     pub fn is_at_time_limit(&self) -> bool {
-        self.state == JobState::Killed && self.why.starts_with(TIME_LIMIT)
+        self.state == JobState::Killed && self.kill_cause == Some(KillCause::TimeLimit)
     }
 
     /// Whether an instance has failed, or a thread has died of an error.

@@ -32,6 +32,9 @@ pub enum JobEventKind {
         state: JobState,
         /// Reason.
         why: String,
+        /// Absent unless the job has been killed, or is being stopped for that.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        kill_cause: Option<super::KillCause>,
     },
     /// An instance started.
     Started {
@@ -85,7 +88,27 @@ pub enum JobEventKind {
     Note {
         /// The message.
         text: String,
+        /// Present if the note says that the churn differed from its schedule, which spoils the results.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        flaw: Option<ChurnFlaw>,
     },
+}
+
+impl JobEventKind {
+    /// A note that doesn't spoil the results.
+    pub fn note(text: String) -> JobEventKind {
+        JobEventKind::Note { text, flaw: None }
+    }
+}
+
+/// Why a job's churn differed from its schedule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ChurnFlaw {
+    /// The instances of a lost machine had nowhere to go.
+    NoSeat,
+    /// Events were far too late, or never happened.
+    MissedEvents,
 }
 
 /// A job's log statistics.
@@ -231,7 +254,11 @@ mod tests {
 
     #[test]
     fn events_are_golden() {
-        let what = JobEventKind::State { state: JobState::QueueTimeout, why: "no seats".to_owned() };
+        let what = JobEventKind::State {
+            state: JobState::QueueTimeout,
+            why: "no seats".to_owned(),
+            kill_cause: None,
+        };
         let event = JobEvent { number: 3, at: 1.5, what };
         let text = r#"{"number":3,"at":1.5,"kind":"state","state":"queue_timeout","why":"no seats"}"#;
         assert_eq!(serde_json::to_string(&event).unwrap(), text);
