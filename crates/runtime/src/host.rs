@@ -13,8 +13,8 @@ use splay_model::Job;
 pub use splay_report::checks::{CheckKind, CheckStage, Deadline, word_of};
 pub use splay_report::sample_line::SampleLine;
 pub use splay_report::{
-    CallStep, CheckReport, CoverageReport, Difference, EndReason, INSTANCE_CONTINUES, InstanceNumber,
-    MessageCounts, NO_FAILURE, OutputStream, ProgramSeed, Event, EventKind, ResourceUsage, Sample, SentTraffic,
+    CallStep, CheckReport, CoverageReport, Difference, EndReason, Event, EventKind, INSTANCE_CONTINUES,
+    InstanceNumber, MessageCounts, NO_FAILURE, OutputStream, ProgramSeed, ResourceUsage, Sample, SentTraffic,
     Session, VERDICT,
 };
 

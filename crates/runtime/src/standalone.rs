@@ -13,7 +13,8 @@ use splay_drivers::driver::Driver;
 use splay_drivers::real::{RealDriver, Waker};
 
 use crate::host::{
-    CheckReport, CheckStage, EndReason, InstanceConfig, InstanceNumber, OutputStream, Event, EventKind, WorkerConfig,
+    CheckReport, CheckStage, EndReason, Event, EventKind, InstanceConfig, InstanceNumber, OutputStream,
+    WorkerConfig,
 };
 use crate::signals::{self, STATUS_INTERRUPTED};
 use crate::worker::Worker;

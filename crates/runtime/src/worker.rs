@@ -31,7 +31,7 @@ use splay_scheduler::calendar::Calendar;
 use splay_scheduler::share::CpuShare;
 
 use crate::fork::{self, SingleThread};
-use crate::host::{EndReason, InstanceNumber, Event, ResourceUsage, WorkerConfig};
+use crate::host::{EndReason, Event, InstanceNumber, ResourceUsage, WorkerConfig};
 pub use crate::vm::{ActivitySnapshot, Halt, Tuning, WorkerActivity, WorkerLoad};
 use crate::vm::{Instance, Setup, SharedState, Watchdog, WorkerTotals};
 use execution::defer;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use splay_drivers::real::RealDriver;
 use splay_runtime::host::{
-    EndReason, EvaluationOutcome, EvaluationReport, InstanceConfig, InstanceMode, Event, EventKind, SandboxConfig,
-    WorkerConfig,
+    EndReason, EvaluationOutcome, EvaluationReport, Event, EventKind, InstanceConfig, InstanceMode,
+    SandboxConfig, WorkerConfig,
 };
 use splay_runtime::program::Program;
 use splay_runtime::worker::{StepResult, Worker};
@@ -95,8 +95,12 @@ impl Host {
     }
 
     /// Reports of the worker so far, except starts.
-    fn reported(&self) -> Vec<Event> {
-        self.reports.try_iter().filter(|report| !matches!(report.what, EventKind::Started { .. })).collect()
+    fn reported(&self) -> Vec<EventKind> {
+        self.reports
+            .try_iter()
+            .map(|report| report.what)
+            .filter(|what| !matches!(what, EventKind::Started { .. }))
+            .collect()
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use splay_drivers::real::RealDriver;
 use splay_model::seed::Seed;
 use splay_model::{Job, ListType, Node, NodeLists, loopback_nodes};
-use splay_runtime::host::{InstanceConfig, InstanceMode, Event, EventKind, WorkerConfig};
+use splay_runtime::host::{Event, EventKind, InstanceConfig, InstanceMode, WorkerConfig};
 use splay_runtime::program::Program;
 use splay_runtime::worker::Worker;
 
@@ -34,8 +34,12 @@ fn run_with(programs: &[&str], job: Option<Job>, max_memory_bytes: Option<usize>
     let heard = lines.clone();
     let sink = move |report: Event| {
         let line = match report.what {
-            EventKind::Output { instance, line, .. } => format!("{instance} {}", String::from_utf8_lossy(&line)),
-            EventKind::ThreadDied { instance, error, cut, .. } => format!("{instance} DIED cut={cut} {error}"),
+            EventKind::Output { instance, line, .. } => {
+                format!("{instance} {}", String::from_utf8_lossy(&line))
+            }
+            EventKind::ThreadDied { instance, error, cut, .. } => {
+                format!("{instance} DIED cut={cut} {error}")
+            }
             EventKind::Ended { instance, ending: reason, .. } => format!("{instance} END {reason:?}"),
             _ => {
                 return;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use splay_drivers::driver::Driver;
 use splay_drivers::real::RealDriver;
 use splay_runtime::host::{
-    EndReason, InstanceConfig, InstanceMode, Event, EventKind, ResourceUsage, SandboxConfig, WorkerConfig,
+    EndReason, Event, EventKind, InstanceConfig, InstanceMode, ResourceUsage, SandboxConfig, WorkerConfig,
 };
 use splay_runtime::program::Program;
 use splay_runtime::worker::Worker;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use splay_drivers::real::RealDriver;
 use splay_model::view::{Link, Peer, RingId, StateValue, View};
-use splay_runtime::host::{InstanceConfig, InstanceMode, Event, EventKind, SandboxConfig, WorkerConfig};
+use splay_runtime::host::{Event, EventKind, InstanceConfig, InstanceMode, SandboxConfig, WorkerConfig};
 use splay_runtime::program::Program;
 use splay_runtime::worker::Worker;
 

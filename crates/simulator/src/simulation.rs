@@ -20,7 +20,8 @@ use splay_model::scenario::{OccurrenceId, RESTART_INTERVAL, Scenario, ScenarioRe
 use splay_model::seed::Purpose;
 use splay_model::{ListError, NodeLists};
 use splay_runtime::host::{
-    CheckReport, ETCD_INSTANCE, EndReason, InstanceConfig, InstanceMode, OutputStream, Event, EventKind, WorkerConfig,
+    CheckReport, ETCD_INSTANCE, EndReason, Event, EventKind, InstanceConfig, InstanceMode, OutputStream,
+    WorkerConfig,
 };
 use splay_runtime::program::Program;
 use splay_runtime::worker::{CONDITIONS_CHECK, StepResult, Tuning, Worker, apply};
@@ -157,8 +158,8 @@ impl Simulation {
         let excusing = (config.excuses_deadlines && config.core.is_none()).then(|| excuses.clone());
         let reported = Box::new(move |mut report: Event| {
             // The worker's own warnings have no instance either.
-            let is_of_store =
-                report.instance() == Some(ETCD_INSTANCE) && !matches!(report.what, EventKind::Departure { .. });
+            let is_of_store = report.instance() == Some(ETCD_INSTANCE)
+                && !matches!(report.what, EventKind::Departure { .. });
             if is_of_store || is_own_check(&report, &unchecked) {
                 return;
             }

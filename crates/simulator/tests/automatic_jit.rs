@@ -40,7 +40,7 @@ fn simulate(jit: Option<bool>, ballast: &str, step: &str, last: &str) -> (Vec<St
         SimulationConfig { instances: 10, shares_lua_state: true, jit, ..SimulationConfig::new(program) };
     let lines = Rc::new(RefCell::new(Vec::new()));
     let printed = lines.clone();
-    let sink = move |report| match report.what {
+    let sink = move |report: Event| match report.what {
         EventKind::Output { line, .. } => {
             printed.borrow_mut().push(String::from_utf8_lossy(&line).trim_end().to_owned())
         }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
 use splay_model::script::Script;
 use splay_model::seed::Seed;
-use splay_runtime::host::{InstanceMode, Event, EventKind, SandboxConfig};
+use splay_runtime::host::{Event, EventKind, InstanceMode, SandboxConfig};
 use splay_runtime::program::Program;
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::{Modes, Simulation, SimulationConfig};
@@ -34,7 +34,7 @@ fn run(program: &str, instances: u32, faults: &str, seed: u64, sandbox: bool) ->
     };
     let lines = Rc::new(RefCell::new(Vec::new()));
     let written = lines.clone();
-    let sink = move |report| match report.what {
+    let sink = move |report: Event| match report.what {
         EventKind::Output { instance, line, .. } => {
             written.borrow_mut().push(format!("{instance}: {}", String::from_utf8_lossy(&line)));
         }

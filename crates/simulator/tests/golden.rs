@@ -21,8 +21,7 @@ const RECORDINGS: [(&str, &str); 5] = [
 fn recordings_stay_as_they_are() {
     let mut changes = Vec::new();
     for (app, expected) in RECORDINGS {
-        let file =
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../apps").join(app).with_extension("lua");
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../apps").join(app).with_extension("lua");
         let (fingerprint, lines) = simulate(Program::load(&file).expect("loads"), Seed::new(1), 20);
         if fingerprint != format!("fingerprint {expected}") {
             changes.push(format!("{app}: {fingerprint}, not {expected}: {}", lines.join("\n")));

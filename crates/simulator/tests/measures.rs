@@ -35,7 +35,7 @@ impl Means {
         };
         let sums: Rc<RefCell<BTreeMap<String, (f64, f64)>>> = Rc::default();
         let measured = sums.clone();
-        let sink = move |report| match report.what {
+        let sink = move |report: Event| match report.what {
             EventKind::Measured { samples } => {
                 for sample in samples {
                     let mut sums = measured.borrow_mut();

@@ -18,7 +18,7 @@ fn lines(program: &str, instances: u32) -> Vec<String> {
         SimulationConfig { instances, shares_lua_state: instances > 64, ..SimulationConfig::new(program) };
     let lines = Rc::new(RefCell::new(Vec::new()));
     let written = lines.clone();
-    let sink = move |report| match report.what {
+    let sink = move |report: Event| match report.what {
         EventKind::Output { line, .. } => {
             written.borrow_mut().push(String::from_utf8_lossy(&line).trim_end().to_owned());
         }

@@ -12,7 +12,7 @@ use splay_model::churn::ChurnTrace;
 use splay_model::scenario::{FaultPlan, ScenarioConfig};
 use splay_model::script::Script;
 use splay_model::seed::Seed;
-use splay_runtime::host::{InstanceMode, Event, EventKind, SandboxConfig};
+use splay_runtime::host::{Event, EventKind, InstanceMode, SandboxConfig};
 use splay_runtime::program::Program;
 use splay_simulator::EPOCH;
 use splay_simulator::observer::Observation;

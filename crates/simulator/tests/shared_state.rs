@@ -34,7 +34,7 @@ fn config(program: Program, instances: u32, shared: bool) -> SimulationConfig {
 fn simulation(config: SimulationConfig) -> (Simulation, Rc<RefCell<Run>>) {
     let run = Rc::new(RefCell::new(Run { fingerprint: (0, 0), lines: Vec::new(), ends: Vec::new() }));
     let heard = run.clone();
-    let sink = move |report| match report.what {
+    let sink = move |report: Event| match report.what {
         EventKind::Output { instance, line, .. } => {
             let line = String::from_utf8_lossy(&line);
             heard.borrow_mut().lines.push(format!("{instance}: {}", line.trim_end()));

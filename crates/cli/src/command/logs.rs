@@ -209,7 +209,7 @@ fn follow(
                 out.flush()?;
                 return Ok(ExitCode::from(STATUS_INTERRUPTED));
             }
-            JobUpdate::Event(_) | JobUpdate::Report(_) | JobUpdate::EventsEnd => {}
+            JobUpdate::Event(_) | JobUpdate::Report(_) | JobUpdate::EventsEnd | JobUpdate::ReportsEnd => {}
         }
     }
 }

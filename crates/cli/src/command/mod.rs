@@ -223,7 +223,7 @@ impl Command {
             Command::Sim(args) => Some(&args.world.common.app),
             Command::Hunt(args) => Some(&args.world.common.app),
             Command::Explore(args) => Some(&args.world.common.app),
-            Command::Submit(args) => Some(&args.app),
+            Command::Submit(args) => Some(args.app()),
             _ => None,
         }
     }

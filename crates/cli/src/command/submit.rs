@@ -1,14 +1,13 @@
 //! `splay submit` and `splay resubmit`: start jobs on a testbed.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueHint};
-use splay_common::failure::{Failure, STATUS_INTERRUPTED, print_status};
+use splay_common::failure::{Failure, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_common::program_files::read_program;
-use splay_common::shipped::program;
 use splay_engines::input::run_args::{OutputArgs, ResultsArgs};
 use splay_engines::input::scenario::Scenario;
 use splay_engines::job::flags::SubmissionFlags;
@@ -17,13 +16,12 @@ use splay_engines::job::task::JobTask;
 use splay_model::quantity::positive_duration;
 use splay_protocol::api::{Health, Submit, Submitted};
 use splay_protocol::release::{RELEASE, check_submitter};
-use splay_report::status::STATUS_MISSING_RESULTS;
 use splay_runtime::program::Program;
 
-use super::run::{JobRun, audit_job};
-use crate::testbed::client::{Client, path_segment, retry};
+use super::run::JobRun;
+use crate::testbed::client::{Client, path_segment};
 use crate::testbed::watch::{WatchOptions, watch};
-use crate::testbed::{ControllerArgs, fetch_job, job_files, job_names, outcome, print};
+use crate::testbed::{ControllerArgs, job_files, job_names, outcome, print};
 
 /// The time that is left to kill the job after a second signal. A killed experiment sends one signal for each of its threads.
 const KILL_TIME: Duration = Duration::from_secs(2);
@@ -68,15 +66,9 @@ With --json, each line is an object: first {\"submitted\": ...}, then {\"event\"
 #[command(after_help = SHORT_EXAMPLES)]
 #[command(after_long_help = format!("{EXAMPLES}\n{}\n\n{}", crate::testbed::STATUSES, outcome::STATUSES))]
 pub struct SubmitArgs {
-    /// The application's Lua file.
-    #[arg(value_name = "APP.lua", value_parser = program())]
-    pub(super) app: PathBuf,
     /// Read options from this TOML file.
     #[arg(long, value_name = "FILE", help_heading = "Run")]
     config: Option<PathBuf>,
-    /// Send this file or folder with the program; repeatable.
-    #[arg(long = "file", value_name = "PATH", help_heading = "Run")]
-    files: Vec<PathBuf>,
     /// Keep the job's results in this folder, as `splay run --on` does; needs --wait.
     ///
     /// With this option, a violated check stops the job, and the command uses the same exit statuses as
@@ -88,9 +80,6 @@ pub struct SubmitArgs {
     stay: StayArgs,
     #[command(flatten)]
     target: ControllerArgs,
-    /// Arguments to pass to the application in `arg`.
-    #[arg(last = true, value_name = "ARGS")]
-    words: Vec<String>,
     #[command(flatten)]
     options: SubmissionFlags,
     /// Execute this task of a parent process, and ignore the other options of the job.
@@ -99,16 +88,20 @@ pub struct SubmitArgs {
 }
 
 impl SubmitArgs {
+    pub fn app(&self) -> &Path {
+        &self.options.values.job.common.app
+    }
+
     pub fn task(&self) -> JobTask {
+        let common = &self.options.values.job.common;
         self.task.clone().unwrap_or_else(|| JobTask {
-            app: self.app.clone(),
+            app: common.app.clone(),
             flags: self.options.clone(),
             config: self.config.clone(),
-            files: self.files.clone(),
-            check_time: self.stay.check_time,
+            files: common.data_files.clone(),
             controller: self.target.controller.clone(),
             runs: self.runs.clone(),
-            arguments: self.words.clone(),
+            arguments: common.arguments.clone(),
         })
     }
 }
@@ -116,9 +109,6 @@ impl SubmitArgs {
 /// How long a command follows its job.
 #[derive(Debug, Args)]
 struct StayArgs {
-    /// See [`SubmissionFlags::ends_at_limit`].
-    #[arg(skip)]
-    ends_at_limit: bool,
     /// Follow the job's log, then exit with the job's status.
     #[arg(long, help_heading = "Output")]
     wait: bool,
@@ -128,10 +118,6 @@ struct StayArgs {
     /// Kill the job on Ctrl-C instead of leaving it running.
     #[arg(long, help_heading = "Run")]
     kill_on_exit: bool,
-    /// Time limit for checking each history at the end of the job [default: 1s].
-    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
-    #[arg(help_heading = "Run", hide_short_help = true)]
-    check_time: Option<Duration>,
     /// Hide progress; print only the log and the outcome.
     #[arg(short, long, help_heading = "Output")]
     quiet: bool,
@@ -156,9 +142,8 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
     let submit =
         Submit { submission: request.submission, app: files.app, files: files.files, native: request.native };
     let Some(runs) = task.runs else {
-        let wait = args.stay.wait;
         // Nothing follows this job's events, but its time limit already rules some faults out.
-        if !wait
+        if !args.stay.wait
             && let Some(script) = request.scenario.faults()
             && let Ok(limit) = Duration::try_from_secs_f64(submit.submission.max_time)
         {
@@ -167,13 +152,9 @@ pub fn execute(args: SubmitArgs) -> Result<ExitCode, Failure> {
             }
         }
         let submitted: Submitted = client.send("POST", "/jobs", &submit)?;
-        let options = StayArgs { ends_at_limit: task.flags.ends_at_limit(), ..args.stay };
-        let status = stay(client, &submitted, &options, target.json)?;
-        if wait && status != ExitCode::from(STATUS_INTERRUPTED) {
-            let has_flaw = audit_job(target.client()?, &submitted, &submit.submission, &request.scenario)?;
-            return Ok(with_flaw(status, has_flaw));
-        }
-        return Ok(status);
+        let options =
+            WatchOptions { ends_at_limit: task.flags.ends_at_limit(), ..args.stay.options(target.json) };
+        return args.stay.follow(client, &submitted, &request.scenario, options);
     };
     request.spec.engine.machines = client.url().to_owned();
     let StayArgs { kill_on_exit, quiet, no_progress, .. } = args.stay;
@@ -203,6 +184,10 @@ pub struct ResubmitArgs {
     /// The job's ID or the start of it, its name, or `latest` for your last job.
     #[arg(value_name = "JOB")]
     id: String,
+    /// Time limit for checking each history at the end of the job [default: the job's own].
+    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    #[arg(help_heading = "Run", hide_short_help = true)]
+    check_time: Option<Duration>,
     #[command(flatten)]
     stay: StayArgs,
     #[command(flatten)]
@@ -213,34 +198,33 @@ pub fn resubmit(args: ResubmitArgs) -> Result<ExitCode, Failure> {
     let client = args.target.client()?;
     let path = format!("/jobs/{}/resubmit", path_segment(&job_names::find(&client, &args.id)?));
     let submitted: Submitted = client.send("POST", &path, &serde_json::json!({}))?;
-    let status = stay(client, &submitted, &args.stay, args.target.json)?;
-    if args.stay.wait && status != ExitCode::from(STATUS_INTERRUPTED) {
-        let client = args.target.client()?;
-        let submission = retry(|| fetch_job(&client, &submitted.id))?.submission;
-        return Ok(with_flaw(status, audit_job(client, &submitted, &submission, &Scenario::default())?));
-    }
-    Ok(status)
+    let options = WatchOptions { check_time: args.check_time, ..args.stay.options(args.target.json) };
+    args.stay.follow(client, &submitted, &Scenario::default(), options)
 }
 
-fn with_flaw(status: ExitCode, has_flaw: bool) -> ExitCode {
-    if has_flaw && status == ExitCode::SUCCESS { STATUS_MISSING_RESULTS.into() } else { status }
-}
+impl StayArgs {
+    fn options(&self, json: bool) -> WatchOptions {
+        let StayArgs { wait, kill_on_exit, quiet, no_progress, .. } = *self;
+        WatchOptions { wait, json, quiet, kill_on_exit, no_progress, check_time: None, ends_at_limit: false }
+    }
 
-fn stay(client: Client, submitted: &Submitted, stay: &StayArgs, json: bool) -> Result<ExitCode, Failure> {
-    match (json, stay.detach) {
-        (true, _) => print(&format!("{}\n", serde_json::json!({ "submitted": submitted })))?,
-        (false, true) => print(&format!("{}\n", submitted.id))?,
-        (false, false) => print_status(&format!("job {} submitted (seed {})", submitted.id, submitted.seed)),
+    fn follow(
+        &self,
+        client: Client,
+        submitted: &Submitted,
+        scenario: &Scenario,
+        options: WatchOptions,
+    ) -> Result<ExitCode, Failure> {
+        match (options.json, self.detach) {
+            (true, _) => print(&format!("{}\n", serde_json::json!({ "submitted": submitted })))?,
+            (false, true) => print(&format!("{}\n", submitted.id))?,
+            (false, false) => {
+                print_status(&format!("job {} submitted (seed {})", submitted.id, submitted.seed))
+            }
+        }
+        if self.detach {
+            return Ok(ExitCode::SUCCESS);
+        }
+        watch(client, &submitted.id, scenario, options)
     }
-    if stay.detach {
-        return Ok(ExitCode::SUCCESS);
-    }
-    let instances = retry(|| fetch_job(&client, &submitted.id))?.summary.instances;
-    let StayArgs { wait, kill_on_exit, quiet, no_progress, check_time, ends_at_limit, .. } = *stay;
-    watch(
-        client,
-        &submitted.id,
-        instances,
-        WatchOptions { wait, json, quiet, kill_on_exit, no_progress, check_time, ends_at_limit },
-    )
 }

@@ -17,7 +17,7 @@ const ALTERNATIVES: &[(&[&str], &[&str])] = &[
     (&["output", "out", "results"], &["results", "output"]),
     (&["threads", "cpus"], &["workers"]),
     (&["list", "list-length"], &["list-size"]),
-    (&["bandwidth", "loss"], &["topology"]),
+    (&["bandwidth"], &["topology"]),
 ];
 
 /// Messages of the standard library about numbers, and plain ones.

@@ -31,8 +31,9 @@ pub enum JobUpdate {
     ControllerBack,
     /// The job is over: no more events follow.
     EventsEnd,
-    /// No more lines or reports follow.
+    /// No more lines follow.
     LinesEnd,
+    ReportsEnd,
     /// Attempts ended: the error is permanent.
     Failed(Failure),
     Interrupt,
@@ -124,7 +125,7 @@ pub fn reports(client: Arc<Client>, id: String, updates: Sender<JobUpdate>) {
             report.what != ReportKind::End && updates.send(JobUpdate::Report(report)).is_ok()
         };
         let read = read_until_over(&client, None, &updates, &mut String::new(), open, handle);
-        let _ = updates.send(read.map_or_else(JobUpdate::Failed, |()| JobUpdate::LinesEnd));
+        let _ = updates.send(read.map_or_else(JobUpdate::Failed, |()| JobUpdate::ReportsEnd));
     });
 }
 

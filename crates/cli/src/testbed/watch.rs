@@ -1,26 +1,30 @@
-//! Follows a submitted job: prints the progress of its deployment, its log lines if requested, and its end.
+//! Shows a [followed](super::follower) job that has no results folder: prints the progress of its deployment, its log lines if requested, and its end.
 
 use std::io::{self, IsTerminal};
+use std::ops::ControlFlow;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, unbounded};
 use indicatif::{ProgressBar, ProgressStyle};
 use splay_common::failure::{
     Failure, STATUS_INSTANCE_FAILED, STATUS_INTERRUPTED, STATUS_UNDECIDED, print_status,
 };
 use splay_common::interrupt;
-use splay_model::departure::Severity;
+use splay_engines::input::scenario::Scenario;
+use splay_model::departure::{DepartureKind, Severity};
 use splay_model::quantity::counted;
+use splay_model::seed::Seed;
 use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill, LogLine};
 use splay_report::checks::CheckState;
 use splay_report::status::terminal_text;
-use splay_reporters::conditions::departure_of_note;
+use splay_reporters::run_state::RunState;
+use splay_reporters::warnings::tell;
+use splay_reporters::{RunSink, job_checks};
 
 use super::client::{Client, path_segment, retry};
-use super::delivery::Delivery;
-use super::follow::{self, JobUpdate};
+use super::follow::JobUpdate;
+use super::follower::{Followed, Follower, Observer, Streams};
 use super::lines::{LineFormat, with_plain_error};
 use super::missing_results::STATUS_MISSING_RESULTS;
 use super::outcome::{exit_status, goes_on_text, move_text, state_text, summary_text};
@@ -30,8 +34,14 @@ use super::{checks, coloured, fetch_job, fetch_results, fetched, print, print_st
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A job that is queued for longer will not start soon: the command returns.
 const QUEUE_WAIT: Duration = Duration::from_secs(3);
-/// After the end of the job, the last line has come if none followed for this time.
-const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The departures that only a complete run shows. The command has printed the other kinds while it was waiting.
+const CLOSING_KINDS: [DepartureKind; 4] = [
+    DepartureKind::UnusedRule,
+    DepartureKind::FailedRequests,
+    DepartureKind::UnfinishedRequests,
+    DepartureKind::UnansweredCalls,
+];
 
 #[derive(Debug, Clone, Copy)]
 pub struct WatchOptions {
@@ -57,25 +67,33 @@ struct JobWatch {
     bar: ProgressBar,
     state: JobState,
     since: Instant,
+    last_poll: Instant,
     killed: bool,
-    delivery: Delivery,
+    is_interrupted: bool,
+    sink: RunSink,
     /// The controller's notes that spoil the results.
     flaws: Vec<String>,
     hidden_samples: u64,
 }
 
 /// Follows the job and returns the exit status of the command.
-pub fn watch(client: Client, id: &str, instances: u32, options: WatchOptions) -> Result<ExitCode, Failure> {
-    let (updates, received) = unbounded();
+pub fn watch(
+    client: Client,
+    id: &str,
+    scenario: &Scenario,
+    options: WatchOptions,
+) -> Result<ExitCode, Failure> {
     let client = Arc::new(client);
-    let interrupts = updates.clone();
-    interrupt::watch(move || drop(interrupts.send(JobUpdate::Interrupt)))
-        .map_err(Failure::system("handle signals"))?;
-    follow::events(client.clone(), id.to_owned(), updates.clone());
-    let lines = options.wait && !(options.quiet && options.json);
-    if lines {
-        follow::lines(client.clone(), id.to_owned(), String::new(), None, updates);
-    }
+    let job = retry(|| fetch_job(&client, id))?;
+    let instances = job.summary.instances;
+    let seed = job.seed.parse().map(Seed::new).map_err(|_| Failure::Controller {
+        url: client.url().to_owned(),
+        message: format!("the job's seed isn't a number: {}", job.seed),
+    })?;
+    let mut sink = RunSink::new(RunState::new(instances), job_checks::check_time(&job.submission));
+    let follower = Follower::new(&job.submission, instances, seed, scenario, &mut sink)?;
+    interrupt::watch(follower.interrupter()).map_err(Failure::system("handle signals"))?;
+    let streams = Streams { reports: options.wait, lines: options.wait && !(options.quiet && options.json) };
     let bar = if options.json || options.quiet || options.no_progress {
         ProgressBar::hidden()
     } else {
@@ -83,7 +101,7 @@ pub fn watch(client: Client, id: &str, instances: u32, options: WatchOptions) ->
     };
     bar.set_style(ProgressStyle::with_template("{spinner} {msg}").expect("a valid template"));
     let mut watch = JobWatch {
-        client,
+        client: client.clone(),
         id: id.to_owned(),
         options,
         format: LineFormat {
@@ -97,85 +115,75 @@ pub fn watch(client: Client, id: &str, instances: u32, options: WatchOptions) ->
         bar,
         state: JobState::Queued,
         since: Instant::now(),
+        last_poll: Instant::now(),
         killed: false,
-        delivery: Delivery::default(),
+        is_interrupted: false,
+        sink,
         flaws: Vec::new(),
         hidden_samples: 0,
     };
-    watch.run(&received, lines)
+    let followed = follower.follow(&client, id, streams, &mut watch)?;
+    watch.bar.finish_and_clear();
+    match followed {
+        Followed::Partly => return Ok(watch.leave()),
+        Followed::ToEnd { has_all_lines: false, .. } => {
+            print_status(&format!("some lines haven't arrived: `splay logs {id}` shows them"));
+        }
+        Followed::ToEnd { .. } if streams.lines && watch.hidden_samples == 0 => {
+            fetched::confirm(&client, id, fetched::LOG);
+        }
+        Followed::ToEnd { .. } => {}
+    }
+    watch.finish()
+}
+
+impl Observer for JobWatch {
+    fn sink(&mut self) -> &mut RunSink {
+        &mut self.sink
+    }
+
+    fn update(&mut self, update: &JobUpdate) -> Result<ControlFlow<()>, Failure> {
+        match update {
+            JobUpdate::Event(event) => self.event(event)?,
+            JobUpdate::Line(line) => self.line(line.clone())?,
+            JobUpdate::ControllerLost(why) => self.print_note(&format!("{why}; retrying")),
+            JobUpdate::ControllerBack => self.print_note("reconnected to the controller"),
+            JobUpdate::Interrupt => self.interrupted()?,
+            _ => {}
+        }
+        Ok(self.flow())
+    }
+
+    fn tick(&mut self, _: Option<Duration>) -> Result<ControlFlow<()>, Failure> {
+        if self.state < JobState::Running && self.last_poll.elapsed() >= POLL_INTERVAL {
+            self.last_poll = Instant::now();
+            if let Ok(job) = fetch_job(&self.client, &self.id) {
+                self.bar.set_message(indented(&terminal_text(&progress(&job))));
+                self.bar.tick();
+            }
+        }
+        Ok(self.flow())
+    }
+
+    fn show_delivery(&mut self, text: &str) {
+        self.print_note(text);
+    }
 }
 
 impl JobWatch {
-    fn run(&mut self, received: &Receiver<JobUpdate>, lines: bool) -> Result<ExitCode, Failure> {
-        let mut last_poll = Instant::now();
-        // After the end of the job: the time of the last line. The loop waits for further ones.
-        let mut over: Option<Instant> = None;
-        let mut open_lines = lines;
-        loop {
-            let update = match received.recv_timeout(POLL_INTERVAL) {
-                Ok(update) => Some(update),
-                Err(RecvTimeoutError::Timeout) => None,
-                Err(RecvTimeoutError::Disconnected) => unreachable!("signals keep the channel open"),
-            };
-            match update {
-                Some(JobUpdate::Event(event)) => self.event(&event)?,
-                Some(JobUpdate::Line(line)) => {
-                    self.line(line)?;
-                    over = over.map(|_| Instant::now());
-                }
-                Some(JobUpdate::ControllerLost(why)) => self.print_note(&format!("{why}; retrying")),
-                Some(JobUpdate::ControllerBack) => self.print_note("reconnected to the controller"),
-                Some(JobUpdate::EventsEnd) => over = Some(Instant::now()),
-                Some(JobUpdate::LinesEnd) => open_lines = false,
-                Some(JobUpdate::Failed(failure)) => return Err(failure),
-                Some(JobUpdate::Interrupt) => {
-                    if let Some(code) = self.interrupted()? {
-                        return Ok(code);
-                    }
-                }
-                Some(JobUpdate::Report(_)) | None => {}
-            }
-            if let Some(since) = over {
-                if open_lines && since.elapsed() <= LAST_LINES_TIMEOUT {
-                    continue;
-                }
-                if open_lines {
-                    self.bar.finish_and_clear();
-                    print_status(&format!("some lines haven't arrived: `splay logs {}` shows them", self.id));
-                } else if lines && self.hidden_samples == 0 {
-                    fetched::confirm(&self.client, &self.id, fetched::LOG);
-                }
-                return self.finish();
-            }
-            if !self.options.wait && self.can_return() {
-                return self.finish_early();
-            }
-            if let Some(text) = self.delivery.progress(&self.client, &self.id) {
-                self.print_note(&text);
-            }
-            if self.state < JobState::Running && last_poll.elapsed() >= POLL_INTERVAL {
-                last_poll = Instant::now();
-                if let Ok(job) = fetch_job(&self.client, &self.id) {
-                    self.bar.set_message(indented(&terminal_text(&progress(&job))));
-                    self.bar.tick();
-                }
-            }
-        }
-    }
-
-    /// Whether a command without `--wait` can return.
-    fn can_return(&self) -> bool {
-        let queued = self.state == JobState::Queued && self.since.elapsed() > QUEUE_WAIT;
-        self.state == JobState::Running || queued
+    /// A command without `--wait` returns once the job runs, or won't start soon.
+    fn flow(&self) -> ControlFlow<()> {
+        let is_stuck = self.state == JobState::Queued && self.since.elapsed() > QUEUE_WAIT;
+        let can_return = !self.options.wait && (self.state == JobState::Running || is_stuck);
+        if can_return || self.is_interrupted { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
     fn event(&mut self, event: &JobEvent) -> Result<(), Failure> {
-        self.delivery.add(&event.what);
         if self.options.json {
             print(&format!("{}\n", serde_json::json!({ "event": event })))?;
         }
         match &event.what {
-            JobEventKind::State { state, why } => {
+            JobEventKind::State { state, why, .. } => {
                 self.state = *state;
                 if *state == JobState::Running {
                     self.format.started_at.get_or_insert(event.at);
@@ -194,8 +202,8 @@ impl JobWatch {
                     "instance {position} hit the limit {limit}: {reached} of {allowed}"
                 ));
             }
-            JobEventKind::Note { text } => {
-                if departure_of_note(text).severity == Severity::Flaw {
+            JobEventKind::Note { text, flaw } => {
+                if flaw.is_some() {
                     self.flaws.push(text.clone());
                 }
                 self.print_note(text);
@@ -223,8 +231,8 @@ impl JobWatch {
         self.bar.suspend(|| print_styled(&text))
     }
 
-    /// Handles Ctrl-C: the job continues, unless the user asked to kill it. `None`: wait for its end.
-    fn interrupted(&mut self) -> Result<Option<ExitCode>, Failure> {
+    /// Handles Ctrl-C: the job continues, unless the user asked to kill it.
+    fn interrupted(&mut self) -> Result<(), Failure> {
         self.bar.finish_and_clear();
         if self.options.kill_on_exit && !self.killed {
             self.killed = true;
@@ -232,20 +240,21 @@ impl JobWatch {
             let kill = Kill { reason, ..Kill::default() };
             self.client.send_empty("POST", &format!("/jobs/{}/kill", path_segment(&self.id)), Some(&kill))?;
             self.print_note(&format!("killing job {} (press Ctrl-C again to stop waiting)", self.id));
-            return Ok(None);
+        } else {
+            self.is_interrupted = true;
         }
-        print_status(&goes_on_text(&self.id));
-        Ok(Some(ExitCode::from(STATUS_INTERRUPTED)))
+        Ok(())
     }
 
     /// Prints the end of the job.
     fn finish(&mut self) -> Result<ExitCode, Failure> {
-        self.bar.finish_and_clear();
         let mut job = retry(|| fetch_job(&self.client, &self.id))?;
         let (checks, mut conditions) = retry(|| checks::fetch(&self.client, &job, self.options.check_time))?;
         conditions.flaws.extend(self.flaws.drain(..));
         let is_violated = checks.has(CheckState::Violated);
         let outcome = summary_text(&job.summary, is_violated);
+        // A failure or a kill would explain unused rules.
+        let has_run_fully = job.summary.is_at_time_limit() || exit_status(&job.summary) == Some(0);
         if job.summary.is_at_time_limit() && self.options.ends_at_limit {
             job.summary.state = JobState::Ended;
         }
@@ -290,24 +299,39 @@ impl JobWatch {
             }
         }
         fetched::confirm(&self.client, &self.id, fetched::CHECKS);
+        let has_flaw = self.options.wait && has_run_fully && !self.killed && self.tell_closing_departures();
         Ok(ExitCode::from(match exit_status(&job.summary).unwrap_or(0) {
             _ if self.killed => STATUS_INTERRUPTED,
             _ if is_violated => STATUS_INSTANCE_FAILED,
             0 if !conditions.flaws.is_empty() || !losses.is_empty() => STATUS_MISSING_RESULTS,
             0 if !missing.is_empty() || !disturbances.is_empty() && !has_moved => STATUS_MISSING_RESULTS,
             0 if checks.has_undecided() => STATUS_UNDECIDED,
+            0 if has_flaw => STATUS_MISSING_RESULTS,
             status => status,
         }))
     }
 
+    /// Returns whether one of them is a flaw.
+    fn tell_closing_departures(&mut self) -> bool {
+        let mut departures = self.sink.conclude_audit();
+        let state = self.sink.state();
+        let closing = state.closing_departures().into_iter().chain(state.kinds().departures());
+        departures.extend(closing.filter(|departure| CLOSING_KINDS.contains(&departure.kind)));
+        departures.iter().for_each(tell);
+        departures.iter().any(|departure| departure.severity == Severity::Flaw)
+    }
+
     /// Returns while the job runs or is queued.
-    fn finish_early(&mut self) -> Result<ExitCode, Failure> {
-        self.bar.finish_and_clear();
+    fn leave(&self) -> ExitCode {
         let id = &self.id;
+        if self.is_interrupted {
+            print_status(&goes_on_text(id));
+            return ExitCode::from(STATUS_INTERRUPTED);
+        }
         self.print_note(&format!(
             "`splay logs {id} -f` follows it, `splay job {id}` shows its state, `splay kill {id}` ends it"
         ));
-        Ok(ExitCode::SUCCESS)
+        ExitCode::SUCCESS
     }
 
     fn print_note(&self, text: &str) {

@@ -535,10 +535,10 @@ fn the_guide_is_true() {
 #[test]
 #[ignore = "full tier: runs in real time"]
 fn the_reference_names_every_key_that_differs_from_its_option() {
-    use splay_engines::job::{flags, option_files};
+    use splay_engines::job::option_files;
     let reference = include_str!("../../../../docs/operating/jobs.md");
-    for key in option_files::keys() {
-        let flag = flags::flag(key).get_long().unwrap();
+    for &(key, flag) in option_files::keys() {
+        let flag = flag.get_long().unwrap();
         let differs = key.replace('_', "-") != flag
             || splay_engines::input::header::OLD_KEYS.iter().any(|(_, name)| *name == key);
         let row = format!("| `{key}` | `--{flag}` |");

@@ -11,7 +11,7 @@ use splay_model::scenario::MachineConditions;
 use splay_model::view::View;
 
 use crate::BUILTINS;
-use crate::host::{EndReason, InstanceConfig, InstanceMode, InstanceNumber, Event, EventKind, ResourceUsage};
+use crate::host::{EndReason, Event, EventKind, InstanceConfig, InstanceMode, InstanceNumber, ResourceUsage};
 use crate::program::Program;
 use crate::vm::ctx::{Ctx, MainChunk};
 use crate::vm::loading::libraries::{self, ChunkKind};
@@ -320,14 +320,24 @@ impl Instance {
         if let (true, InstanceMode::Sandboxed(sandbox)) = (is_last, cx.mode())
             && let Some(flaw) = sandbox.file_notes.as_ref().and_then(|notes| notes.find_unsent())
         {
-            (cx.setup.sink.borrow_mut())(Event { at, what: EventKind::Departure { instance: cx.number, departure: Box::new(flaw) } });
+            (cx.setup.sink.borrow_mut())(Event {
+                at,
+                what: EventKind::Departure { instance: cx.number, departure: Box::new(flaw) },
+            });
         }
         cx.totals.kinds.borrow_mut().collect(&cx.kinds);
         if is_last || !cx.driver().is_virtual() {
             cx.totals.report_counts(at, &mut **cx.driver(), &mut *cx.setup.sink.borrow_mut());
         }
-        let report =
-            Event { at, what: EventKind::Ended { instance: cx.number, ending: reason, usage, drawn: (BUILTINS.drawn_numbers)(cx) } };
+        let report = Event {
+            at,
+            what: EventKind::Ended {
+                instance: cx.number,
+                ending: reason,
+                usage,
+                drawn: (BUILTINS.drawn_numbers)(cx),
+            },
+        };
         let (sink, totals) = (cx.setup.sink.clone(), cx.totals.clone());
         let kept = keeps_values.then_some(self).map(Instance::retire);
         // The finalisers may have measured something.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use splay_drivers::driver::Driver;
 
-use crate::host::{InstanceConfig, InstanceMode, Event};
+use crate::host::{Event, InstanceConfig, InstanceMode};
 use crate::program::Program;
 use crate::vm::loading::package::KnownModules;
 use crate::vm::raw::layout::FileUpvalue;

@@ -9,7 +9,7 @@ use splay_model::scenario::MachineConditions;
 use splay_scheduler::share::CpuShare;
 
 use super::{InstanceSlot, NO_DEADLINE, Throttle, Worker};
-use crate::host::{EndReason, InstanceConfig, InstanceMode, InstanceNumber, Event, EventKind, ResourceUsage};
+use crate::host::{EndReason, Event, EventKind, InstanceConfig, InstanceMode, InstanceNumber, ResourceUsage};
 use crate::vm::{Instance, Setup, SharedState};
 
 impl Worker {
@@ -104,7 +104,10 @@ impl Worker {
                 let at = self.driver.borrow().wall();
                 let reason = EndReason::Error(message);
                 let usage = ResourceUsage::default();
-                (self.sink.borrow_mut())(Event { at, what: EventKind::Ended { instance: number, ending: reason, usage, drawn: 0 } });
+                (self.sink.borrow_mut())(Event {
+                    at,
+                    what: EventKind::Ended { instance: number, ending: reason, usage, drawn: 0 },
+                });
                 None
             }
         }

@@ -5,7 +5,7 @@ use splay_model::faults::Fault;
 use splay_model::scenario::{OccurrenceId, Order, StartOrder};
 
 use super::Worker;
-use crate::host::{InstanceConfig, InstanceMode, InstanceNumber, Event, EventKind};
+use crate::host::{Event, EventKind, InstanceConfig, InstanceMode, InstanceNumber};
 
 /// The parts of an order that differ between engines.
 pub trait ScenarioEngine {
@@ -32,7 +32,10 @@ impl Worker {
     /// Reports a departure that concerns no single instance.
     pub fn depart(&self, departure: Departure) {
         let at = self.driver.borrow().wall();
-        (self.sink.borrow_mut())(Event { at, what: EventKind::Departure { instance: 0, departure: Box::new(departure) } });
+        (self.sink.borrow_mut())(Event {
+            at,
+            what: EventKind::Departure { instance: 0, departure: Box::new(departure) },
+        });
     }
 }
 

@@ -7,7 +7,7 @@ use splay_model::scenario::Question;
 
 use super::Worker;
 use crate::fork::{compute_in_copy, restart_time_limit};
-use crate::host::{CheckReport, InstanceNumber, Event, EventKind};
+use crate::host::{CheckReport, Event, EventKind, InstanceNumber};
 use crate::vm::Instance;
 
 /// The name under which an error in a `where` is a violation. The fault can't happen as planned, so the run must not pass.

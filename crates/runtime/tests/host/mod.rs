@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use splay_drivers::real::RealDriver;
 use splay_model::Job;
 use splay_model::seed::Seed;
-use splay_runtime::host::{EndReason, InstanceConfig, InstanceMode, Event, EventKind, WorkerConfig};
+use splay_runtime::host::{EndReason, Event, EventKind, InstanceConfig, InstanceMode, WorkerConfig};
 use splay_runtime::program::Program;
 use splay_runtime::worker::{StepResult, Worker};
 

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use splay_drivers::real::RealDriver;
-use splay_runtime::host::{InstanceConfig, InstanceMode, Event, EventKind, SandboxConfig, SentFiles, WorkerConfig};
+use splay_runtime::host::{
+    Event, EventKind, InstanceConfig, InstanceMode, SandboxConfig, SentFiles, WorkerConfig,
+};
 use splay_runtime::program::Program;
 use splay_runtime::worker::Worker;
 

@@ -32,7 +32,9 @@ fn run(faults: &str, seed: u64) -> (Vec<String>, Vec<EndReason>, u128) {
     let ends = Rc::new(RefCell::new(Vec::new()));
     let (heard, ended) = (lines.clone(), ends.clone());
     let sink = move |report: Event| match report.what {
-        EventKind::Output { line, .. } => heard.borrow_mut().push(String::from_utf8_lossy(&line).into_owned()),
+        EventKind::Output { line, .. } => {
+            heard.borrow_mut().push(String::from_utf8_lossy(&line).into_owned())
+        }
         EventKind::ThreadDied { error, .. } => heard.borrow_mut().push(format!("thread died: {error}")),
         EventKind::Ended { ending: reason, .. } => ended.borrow_mut().push(reason),
         _ => {}

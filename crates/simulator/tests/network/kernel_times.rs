@@ -33,9 +33,9 @@ fn simulate(program: &Arc<Program>, arguments: &[&str], model: &ModelConfig, see
     };
     let seconds = Rc::new(Cell::new(f64::INFINITY));
     let printed = seconds.clone();
-    let sink = move |report| {
+    let sink = move |report: Event| {
         if let EventKind::Output { line, .. } = &report.what {
-            printed.set(String::from_utf8_lossy(&line).split(' ').nth(2).unwrap().parse().unwrap());
+            printed.set(String::from_utf8_lossy(line).split(' ').nth(2).unwrap().parse().unwrap());
         }
     };
     Simulation::new(config, Recorder::new(), sink).unwrap().run(Duration::from_secs(600)).unwrap();

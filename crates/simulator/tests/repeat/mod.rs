@@ -31,8 +31,10 @@ pub fn simulate(program: Program, seed: Seed, instances: u32) -> (String, Vec<St
         shares_lua_state: instances > 64,
         ..SimulationConfig::new(Arc::new(program))
     };
-    let mut simulation = Simulation::new(config, Recorder::new(), move |report| match report.what {
-        EventKind::Output { line, .. } => heard.borrow_mut().push(String::from_utf8_lossy(&line).into_owned()),
+    let mut simulation = Simulation::new(config, Recorder::new(), move |report: Event| match report.what {
+        EventKind::Output { line, .. } => {
+            heard.borrow_mut().push(String::from_utf8_lossy(&line).into_owned())
+        }
         EventKind::ThreadDied { error, .. } => heard.borrow_mut().push(error),
         _ => {}
     })

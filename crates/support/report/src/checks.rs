@@ -241,13 +241,18 @@ impl Check {
         (self.state, completeness)
     }
 
-    /// The warning about a check with a gap.
+    /// The terminal's line about a check with a gap.
     fn warning(&self) -> Option<String> {
+        let has_verdict = matches!(self.state, CheckState::Held | CheckState::Violated);
+        self.gap_text().map(|text| if has_verdict { format!("warning: {text}") } else { text })
+    }
+
+    fn gap_text(&self) -> Option<String> {
         let (name, gap) = (self.label(), self.gap.and(self.reason.as_ref())?);
         Some(match self.state {
             CheckState::NotSupported => format!("not checked: {name}; not supported by this engine: {gap}"),
             CheckState::NeverExercised => format!("not checked: {name}; never exercised: {gap}"),
-            CheckState::Held | CheckState::Violated => format!("warning: {name} held, but {gap}"),
+            CheckState::Held | CheckState::Violated => format!("{name} held, but {gap}"),
         })
     }
 }
@@ -315,10 +320,19 @@ impl Checks {
 
     /// A line for each of the first checks with a gap. A violation ends a run early, so after one, gaps are no news.
     pub fn warnings(&self) -> Vec<String> {
+        self.describe_gaps(Check::warning)
+    }
+
+    /// The sentences of [`Checks::warnings`], without their labels.
+    pub fn gaps(&self) -> Vec<String> {
+        self.describe_gaps(Check::gap_text)
+    }
+
+    fn describe_gaps(&self, describe: fn(&Check) -> Option<String>) -> Vec<String> {
         if self.has(CheckState::Violated) {
             return Vec::new();
         }
-        let mut lines: Vec<String> = self.iter().filter_map(Check::warning).collect();
+        let mut lines: Vec<String> = self.iter().filter_map(describe).collect();
         if lines.len() > MAX_NAMED {
             let more = lines.split_off(MAX_NAMED).len();
             lines.push(format!("not checked: {more} more, listed under `checks` in the JSON results"));

@@ -338,14 +338,19 @@ mod tests {
     #[test]
     fn written_form_is_stable() {
         assert_eq!(
-            json(EventKind::Output { instance: 3, stream: OutputStream::Out, level: 0, line: b"caf\xe9".to_vec() }),
+            json(EventKind::Output {
+                instance: 3,
+                stream: OutputStream::Out,
+                level: 0,
+                line: b"caf\xe9".to_vec()
+            }),
             r#"{"at":1.500001,"event":"output","instance":3,"stream":"out","line":"caf�"}"#
         );
         assert_eq!(
             json(EventKind::Stopping { cause: StopCause::TimeLimit }),
             r#"{"at":1.500001,"event":"stopping","cause":"time_limit"}"#
         );
-        let departure = Box::new(Departure::warning(splay_model::departure::Cause::Program, "odd"));
+        let departure = Box::new(Departure::warning(Cause::Program, "odd"));
         assert_eq!(
             json(EventKind::Departure { instance: 2, departure }),
             r#"{"at":1.500001,"event":"warning","instance":2,"text":"odd"}"#
@@ -370,7 +375,7 @@ mod tests {
                 instance: 1,
                 ending,
                 usage: ResourceUsage { sent_bytes: 7, ..ResourceUsage::default() },
- drawn: 0
+                drawn: 0
             }),
             concat!(
                 r#"{"at":1.500001,"event":"ended","instance":1,"ending":{"reason":"exit","status":3},"#,

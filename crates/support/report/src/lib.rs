@@ -17,6 +17,6 @@ pub use end_reason::EndReason;
 pub use event::{Event, EventKind};
 pub use report::{
     CallProgress, CallStep, CheckReport, CoverageReport, Difference, INSTANCE_CONTINUES, InstanceNumber,
-    MessageCounts, NO_FAILURE, OutputStream, ProgramSeed, ResourceUsage, Sample, SentTraffic,
-    Session, VERDICT, WorkerLoad,
+    MessageCounts, NO_FAILURE, OutputStream, ProgramSeed, ResourceUsage, Sample, SentTraffic, Session,
+    VERDICT, WorkerLoad,
 };

@@ -227,7 +227,10 @@ impl RunState {
                     self.departures.add(&Departure::warning(Cause::Program, trouble.to_string()));
                 }
             }
-            EventKind::Violated { instance: None, .. } | EventKind::Sent { .. } | EventKind::Call { .. } => {}
+            EventKind::Violated { instance: None, .. }
+            | EventKind::Sent { .. }
+            | EventKind::Call { .. }
+            | EventKind::Limit { .. } => {}
         }
     }
 

@@ -165,7 +165,12 @@ impl RunSink {
     /// Ends the instances whose end the engine can no longer report.
     pub fn end_unfinished(&mut self, ending: &EndReason, at: Duration) {
         for instance in self.state.unfinished() {
-            let what = EventKind::Ended { instance, ending: ending.clone(), usage: ResourceUsage::default(), drawn: 0 };
+            let what = EventKind::Ended {
+                instance,
+                ending: ending.clone(),
+                usage: ResourceUsage::default(),
+                drawn: 0,
+            };
             self.publish(&Event { at, what });
         }
     }
@@ -213,12 +218,8 @@ impl RunSink {
         departures.extend(self.log_limit.as_ref().and_then(LogLimit::departure));
         // A run that has failed doesn't look as if it had survived its faults, and its early end explains the
         // unused rules.
-        if let Some(audit) = self.audit.take()
-            && self.state.status() == 0
-        {
-            departures.extend(audit.conclude(self.state.latest()));
-        }
         if self.state.status() == 0 {
+            departures.extend(self.conclude_audit());
             departures.extend(self.watchers.iter().flat_map(|watcher| watcher.conclude()));
         }
         for departure in departures {
@@ -229,6 +230,11 @@ impl RunSink {
             Some(error) => Err(error),
             None => Ok(self.state.status()),
         }
+    }
+
+    /// The rules of the run's scripts that have had no effect. Only the first call finds any.
+    pub fn conclude_audit(&mut self) -> Vec<Departure> {
+        self.audit.take().map_or(Vec::new(), |audit| audit.conclude(self.state.latest()))
     }
 
     /// Calls every reporter, even after one has failed: the results are complete although nobody reads the output.

@@ -152,7 +152,7 @@ pub fn verdict(run_state: &RunState, folder: &Path, is_quiet: bool) -> String {
     if let Some(reason) = wrong.and_then(|check| check.reason.as_ref()).filter(|_| is_quiet) {
         let _ = writeln!(text, "splay: {reason}");
     }
-    for line in checks.results_line().into_iter().chain(gaps(run_state)) {
+    for line in checks.results_line().into_iter().chain(checks.warnings()).chain(undecided(run_state)) {
         let _ = writeln!(text, "splay: {line}");
     }
     for departure in departures_of_traffic(run_state) {
@@ -167,10 +167,8 @@ pub fn verdict(run_state: &RunState, folder: &Path, is_quiet: bool) -> String {
 }
 
 /// The lines about checks that have no verdict, or only a weak one.
-fn gaps(run_state: &RunState) -> Vec<String> {
-    let mut warnings = run_state.checks().warnings();
-    warnings.extend(run_state.check_results().undecided().iter().map(ToString::to_string));
-    warnings
+fn undecided(run_state: &RunState) -> Vec<String> {
+    run_state.check_results().undecided().iter().map(ToString::to_string).collect()
 }
 
 fn departures_of_traffic(run_state: &RunState) -> Vec<Departure> {
@@ -189,10 +187,9 @@ fn all_departures(run_state: &RunState) -> Departures {
     let checks = run_state.checks();
     let simulated: Checks =
         checks.iter().filter(|check| check.gap == Some(Gap::NeedsSimulation)).cloned().collect();
-    let expected = simulated.warnings();
-    for line in gaps(run_state) {
-        let severity = if expected.contains(&line) { Severity::Note } else { Severity::Warning };
-        let text = line.trim_start_matches("warning: ");
+    let expected = simulated.gaps();
+    for text in checks.gaps().into_iter().chain(undecided(run_state)) {
+        let severity = if expected.contains(&text) { Severity::Note } else { Severity::Warning };
         all.add(&Departure::new(severity, Cause::Program, text).of_kind(DepartureKind::CheckGap));
     }
     for departure in departures_of_traffic(run_state).iter().chain(run_state.departures().all()) {

@@ -268,7 +268,7 @@ impl Terminal {
             | EventKind::Layer { .. }
             | EventKind::Seeded { .. }
             | EventKind::Sent { .. }
-            | EventKind::Call { .. } => {
+            | EventKind::Call { .. } | EventKind::Limit { .. } => {
                 return Ok(false);
             },
             EventKind::Viewed { view, .. } if view.troubles.is_empty() => return Ok(false),
@@ -402,7 +402,7 @@ impl Reporter for Terminal {
                 }
             }
             EventKind::ThreadDied { instance, error, message, lives_on, .. }
-                if self.shows(*instance) && self.prints_error(*instance, crate::run_state::first_line(message)) =>
+                if self.shows(*instance) && self.prints_error(*instance, first_line(message)) =>
             {
                 for line in thread_error(error).lines() {
                     self.line(OutputStream::Err, *instance, at, line.as_bytes(), Some(AnsiColor::Red))?;
@@ -457,7 +457,8 @@ impl Reporter for Terminal {
             | EventKind::Layer { .. }
             | EventKind::Seeded { .. }
             | EventKind::Sent { .. }
-            | EventKind::Call { .. } => {}
+            | EventKind::Call { .. }
+            | EventKind::Limit { .. } => {}
             EventKind::Violated { instance, name, message } => {
                 let by = instance.map_or(String::new(), |instance| format!(" in [{instance}]"));
                 let line = format!("{:.3}s violated{by}: {name}: {message}", at.as_secs_f64());

@@ -20,7 +20,7 @@ thread_local! {
 fn start(shares_lua_state: bool) -> Simulation {
     let program =
         Program::from_source("targets.lua", include_bytes!("targets.lua"), None).expect("it is Lua");
-    let sink = |report| match report.what {
+    let sink = |report: Event| match report.what {
         EventKind::Output { line, .. } if line.starts_with(b"passed") => RESULT.set(Some(line)),
         EventKind::ThreadDied { error, .. } if error.contains("targets.lua") => panic!("{error}"),
         EventKind::Ended { ending: reason, .. } => panic!("the instance has ended: {reason:?}"),

@@ -6,6 +6,7 @@ pub mod header;
 pub mod inline_code;
 pub mod jit;
 pub mod network_options;
+pub mod numbers;
 pub mod options;
 pub mod password;
 pub mod run_args;

@@ -1,4 +1,4 @@
-//! Options of the simulated network.
+//! Options of the network: those of every engine, and those that only a simulation has.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +11,11 @@ use splay_model::faults::BurstyLoss;
 use splay_model::groups::Groups;
 use splay_model::quantity::{check_delay_unit, check_share_unit, duration, rate, share};
 use splay_model::queues::Queues;
-use splay_model::topology::access_links;
+use splay_model::topology::{Generator, access_links};
 use splay_simulator::NetworkConfig;
 use splay_simulator::model::{DelaySource, Latency, ModelConfig};
 
+use super::numbers::positive;
 use super::options::{FlagValue, Options, choice_name, options, written_as};
 use super::topology::{PlacedTopology, SiteSource, check_generator_units};
 
@@ -32,11 +33,29 @@ enum Queueing {
 }
 
 options!(
-    // The options that `sim` and `run` share.
-    #[derive(Debug, Clone, PartialEq, Args, Serialize, Deserialize)]
-    pub struct QueueOptions {
+    // The options that `sim`, `run` and `submit` share.
+    #[derive(Debug, Clone, Default, PartialEq, Args, Serialize, Deserialize)]
+    pub struct LinkOptions {
+        /// Use this topology: a file, or a generated one such as `star:latency=20ms`.
+        ///
+        /// The file can be ModelNet XML, GraphML, GML, BRITE or a latency table. See `splay topology --help`.
+        #[arg(long, value_name = "FILE|SPEC", conflicts_with = "latency", help_heading = "Network")]
+        pub topology: Option<String>,
+        /// One-way latency of each packet [default: 20ms in a simulation].
+        ///
+        /// Give a time with its unit. A simulation also takes a distribution: uniform(10ms,30ms),
+        /// normal(40ms,10ms), exponential(50ms) or any other in `splay doc faults`. The delay is sampled for each packet. With
+        /// 'uniform(40ms,130ms) per pair', it's sampled once for each pair of instances and then stays fixed.
+        #[arg(long, value_name = "TIME", value_parser = latency, help_heading = "Network")]
+        latency: Option<OptionValue<Delays>>,
+        /// Drop this fraction of packets, such as 1% or 0.01.
+        ///
+        /// TCP retransmits dropped packets.
+        #[arg(long, value_name = "SHARE", value_parser = |text: &str| OptionValue::read(text, share))]
+        #[arg(help_heading = "Network")]
+        loss: Option<OptionValue<f64>>,
         /// Queue length, in packets, at each bandwidth-limited link [default: 100]. TCP and fifo queues default to 1000.
-        #[arg(long, value_name = "PACKETS", value_parser = clap::value_parser!(u32).range(1..))]
+        #[arg(long, value_name = "PACKETS", value_parser = positive::<u32>)]
         #[arg(help_heading = "Network", hide_short_help = true)]
         queue: Option<u32>,
         /// Queueing discipline at bandwidth-limited links [default: fair].
@@ -46,15 +65,67 @@ options!(
     }
 );
 
-impl QueueOptions {
+impl LinkOptions {
     pub fn queues(&self) -> Queues {
         Queues { packets: self.queue, is_fifo: self.queueing == Some(Queueing::Fifo) }
     }
+
+    fn set_queues(&mut self, queues: Queues) {
+        self.queue = queues.packets;
+        self.queueing = queues.is_fifo.then_some(Queueing::Fifo);
+    }
+
+    /// The value of `--loss`, as the user has written it.
+    pub fn loss(&self) -> Option<&str> {
+        self.loss.as_ref().map(|loss| loss.text.as_str())
+    }
+
+    /// Real sockets emulate `--latency` with a topology. Resolving the options again changes nothing.
+    pub fn resolve_for_sockets(&mut self) -> Result<(), Failure> {
+        if let Some(latency) = self.latency.take() {
+            let topology = Generator::of_latency(&latency.text);
+            self.topology =
+                Some(topology.map_err(|problem| Failure::Usage(format!("--latency: {problem}")))?);
+        }
+        if let Some(text) = self.loss() {
+            check_share_unit(text).map_err(|problem| Failure::Usage(format!("--loss: {problem}")))?;
+        }
+        self.set_queues(self.queues());
+        Ok(())
+    }
 }
 
-impl From<Queues> for QueueOptions {
-    fn from(queues: Queues) -> QueueOptions {
-        QueueOptions { queue: queues.packets, queueing: queues.is_fifo.then_some(Queueing::Fifo) }
+/// The JSON form of the resolved options of a run over real sockets.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct EmulatedKeys {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    emulated_topology: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    emulated_loss: Option<OptionValue<f64>>,
+    #[serde(skip_serializing_if = "Queues::is_default")]
+    emulated_queues: Queues,
+}
+
+impl EmulatedKeys {
+    pub fn serialize<S: Serializer>(links: &LinkOptions, serializer: S) -> Result<S::Ok, S::Error> {
+        let keys = EmulatedKeys {
+            emulated_topology: links.topology.clone(),
+            emulated_loss: links.loss.clone(),
+            emulated_queues: links.queues(),
+        };
+        Serialize::serialize(&keys, serializer)
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<LinkOptions, D::Error> {
+        let keys: EmulatedKeys = Deserialize::deserialize(deserializer)?;
+        let mut links = LinkOptions {
+            topology: keys.emulated_topology,
+            loss: keys.emulated_loss,
+            ..LinkOptions::default()
+        };
+        links.set_queues(keys.emulated_queues);
+        Ok(links)
     }
 }
 
@@ -121,28 +192,13 @@ fn burst(text: &str) -> Result<BurstLength, String> {
 options!(
     #[derive(Debug, Clone, PartialEq, Args, Serialize, Deserialize)]
     pub struct NetworkOptions {
-        /// Use this topology: a file, or a generated one such as `star:latency=20ms`.
-        ///
-        /// The file can be ModelNet XML, GraphML, GML, BRITE or a latency table. See `splay topology --help`.
-        #[arg(long, value_name = "FILE|SPEC", conflicts_with = "latency", help_heading = "Network")]
-        topology: Option<String>,
-        /// One-way latency of each packet [default: 20ms].
-        ///
-        /// Give a time with its unit, or a distribution: uniform(10ms,30ms), normal(40ms,10ms),
-        /// exponential(50ms) or any other in `splay doc faults`. The delay is sampled for each packet. With
-        /// 'uniform(40ms,130ms) per pair', it's sampled once for each pair of instances and then stays fixed.
-        #[arg(long, value_name = "TIME", value_parser = latency, help_heading = "Network")]
-        latency: Option<OptionValue<Delays>>,
+        #[command(flatten)]
+        #[serde(flatten)]
+        links: LinkOptions,
         /// Standard deviation of each packet's latency.
         #[arg(long, value_name = "TIME", value_parser = |text: &str| OptionValue::read(text, duration))]
         #[arg(help_heading = "Network", hide_short_help = true)]
         jitter: Option<OptionValue<Duration>>,
-        /// Drop this fraction of packets, such as 1% or 0.01.
-        ///
-        /// TCP retransmits dropped packets.
-        #[arg(long, value_name = "SHARE", value_parser = |text: &str| OptionValue::read(text, share))]
-        #[arg(help_heading = "Network")]
-        loss: Option<OptionValue<f64>>,
         /// Make --loss drop packets in bursts of this mean length, such as 4.
         #[arg(long, value_name = "PACKETS", requires = "loss", value_parser = |text: &str| OptionValue::read(text, burst))]
         #[arg(help_heading = "Network", hide_short_help = true)]
@@ -158,9 +214,6 @@ options!(
         #[arg(long, value_name = "RATE", value_parser = |text: &str| OptionValue::read(text, rate))]
         #[arg(help_heading = "Network")]
         bandwidth: Option<OptionValue<u64>>,
-        #[command(flatten)]
-        #[serde(flatten)]
-        queues: QueueOptions,
     }
 );
 
@@ -185,15 +238,16 @@ fn latency(text: &str) -> Result<OptionValue<Delays>, String> {
 impl NetworkOptions {
     /// Fills in the default latency.
     pub fn fill_defaults(&mut self) {
-        if self.topology.is_none() && self.latency.is_none() {
+        if self.links.topology.is_none() && self.links.latency.is_none() {
             let latency = Latency::Constant(DEFAULT_LATENCY);
-            self.latency = Some(OptionValue { text: latency.to_string(), value: Delays::PerPacket(latency) });
+            self.links.latency =
+                Some(OptionValue { text: latency.to_string(), value: Delays::PerPacket(latency) });
         }
     }
 
     /// The value of `--topology`.
     pub fn topology(&self) -> Option<&str> {
-        self.topology.as_deref()
+        self.links.topology.as_deref()
     }
 
     /// Whether the user has given no option.
@@ -203,22 +257,25 @@ impl NetworkOptions {
 
     /// Whether the user has left the latencies to the command.
     pub fn has_default_latency(&self) -> bool {
-        self.topology.is_none() && self.latency.is_none() && self.jitter.is_none()
+        self.links.topology.is_none() && self.links.latency.is_none() && self.jitter.is_none()
     }
 
     /// The same network with this latency, in the form of `--latency`.
     pub fn with_latency(&self, text: &str) -> NetworkOptions {
-        NetworkOptions { latency: latency(text).ok(), ..self.clone() }
+        NetworkOptions {
+            links: LinkOptions { latency: latency(text).ok(), ..self.links.clone() },
+            ..self.clone()
+        }
     }
 
     pub fn queues(&self) -> Queues {
-        self.queues.queues()
+        self.links.queues()
     }
 
     /// Refuses delays and shares that are whole numbers without a unit.
     pub fn check_units(&self) -> Result<(), Failure> {
-        self.topology.as_deref().map_or(Ok(()), check_generator_units)?;
-        for (name, texts) in [("--latency", self.latency.texts()), ("--jitter", self.jitter.texts())] {
+        self.links.topology.as_deref().map_or(Ok(()), check_generator_units)?;
+        for (name, texts) in [("--latency", self.links.latency.texts()), ("--jitter", self.jitter.texts())] {
             let Some(text) = texts.first() else { continue };
             let is_shape = |index| text.trim_start().starts_with("pareto") && index == 2;
             let values = text.trim_end().trim_end_matches("per pair").trim_end().split(['(', ',', ')']);
@@ -226,7 +283,7 @@ impl NetworkOptions {
                 check_delay_unit(value).map_err(|message| Failure::Usage(format!("{name}: {message}")))?;
             }
         }
-        for (name, texts) in [("--loss", self.loss.texts()), ("--duplicate", self.duplicate.texts())] {
+        for (name, texts) in [("--loss", self.links.loss.texts()), ("--duplicate", self.duplicate.texts())] {
             let Some(text) = texts.first() else { continue };
             check_share_unit(text).map_err(|message| Failure::Usage(format!("{name}: {message}")))?;
         }
@@ -235,21 +292,23 @@ impl NetworkOptions {
 
     /// The network for this number of nodes, without their twins.
     pub fn config(&self, nodes: u32, groups: &Groups, source: &SiteSource) -> Result<NetworkConfig, Failure> {
-        let (base, sites) = match &self.topology {
+        let (base, sites) = match &self.links.topology {
             Some(name) => {
                 let placed = PlacedTopology::new(name, nodes, groups, source)?;
                 (DelaySource::Topology(Arc::new(placed.loaded.topology)), placed.sites)
             }
             None => {
-                match value(&self.latency).unwrap_or(Delays::PerPacket(Latency::Constant(DEFAULT_LATENCY))) {
+                match value(&self.links.latency)
+                    .unwrap_or(Delays::PerPacket(Latency::Constant(DEFAULT_LATENCY)))
+                {
                     Delays::PerPacket(latency) => (DelaySource::AllPairs(latency), Vec::new()),
                     Delays::PerPair(latency) => (DelaySource::EachPair(latency), Vec::new()),
                 }
             }
         };
-        let (jitter, loss) = (value(&self.jitter), value(&self.loss));
+        let (jitter, loss) = (value(&self.jitter), value(&self.links.loss));
         let (duplicate, bandwidth) = (value(&self.duplicate), value(&self.bandwidth));
-        let Queues { packets: queue_packets, is_fifo } = self.queues.queues();
+        let Queues { packets: queue_packets, is_fifo } = self.links.queues();
         let placed = match &base {
             DelaySource::Topology(topology) => Some((&**topology, &sites[..])),
             _ => None,
@@ -343,7 +402,7 @@ mod tests {
             (&["--latency", "soon"], "is not a duration"),
             (&["--loss", "200%"], "must be between 0 and 1"),
             (&["--topology", "star", "--latency", "1ms"], "cannot be used with"),
-            (&["--queue", "0"], "0 is not in 1.."),
+            (&["--queue", "0"], "must be at least 1"),
         ];
         for (options, expected) in cases {
             let error = config(options).unwrap_err();

@@ -2,6 +2,7 @@
 
 mod timing;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -140,6 +141,19 @@ impl Scenario {
     /// Replaces the faults. Messages name `path` as their file.
     pub fn with_faults(self, path: PathBuf, script: Script) -> Scenario {
         Scenario { faults: Some((path, script)), ..self }
+    }
+
+    /// Adds `--loss`, which real sockets emulate as a fault that lasts for the whole run.
+    pub fn with_loss(&self, share: Option<&str>) -> Result<Cow<'_, Scenario>, Failure> {
+        let Some(share) = share else { return Ok(Cow::Borrowed(self)) };
+        let loss = churn::parse_script(&format!("at 0s loss {share}"))
+            .map_err(|error| Failure::Usage(format!("--loss: {}", error.message)))?;
+        let mut scenario = self.clone();
+        match &mut scenario.faults {
+            Some((_, script)) => script.faults.extend(loss.faults),
+            None => scenario.faults = Some(("--loss".into(), loss)),
+        }
+        Ok(Cow::Owned(scenario))
     }
 
     /// Prints the warnings about the file of churn on standard error.

@@ -5,19 +5,21 @@ mod table;
 
 use std::error::Error as _;
 use std::path::Path;
+use std::sync::LazyLock;
 
-use clap::ArgAction;
+use clap::error::{ContextKind, ErrorKind};
+use clap::{Arg, ArgAction};
 use splay_common::failure::Failure;
 use splay_model::script::is_script_text;
 use splay_model::similarity::most_similar;
 use splay_model::topology::Generator;
 use splay_reporters::warnings;
 
-use super::flags::{SubmissionFlags, flag, flag_words};
+use super::flags::{SubmissionFlags, flag, flag_words, ids};
 use super::options::JobOptions;
-use super::options::values::{CONTINENTS, switch, whole};
+use super::options::values::{CONTINENTS, switch};
 use crate::input::header::OLD_KEYS;
-use crate::input::options::Options;
+use crate::input::numbers::whole;
 
 /// Keys of the original SPLAY that have no effect, and the reason.
 const OBSOLETE: &[(&str, &str)] = &[
@@ -39,9 +41,21 @@ enum Value {
     List(Vec<String>),
 }
 
-/// All keys, under today's names.
-pub fn keys() -> Vec<&'static str> {
-    JobOptions::default().settings().into_iter().map(|(id, _)| id).collect()
+/// The fields whose keys have the names of the API instead.
+const RENAMED: &[(&str, &str)] = &[
+    ("size", "instances"),
+    ("time_limit", "max_time"),
+    ("grace", "grace_time"),
+    ("listed_arguments", "arguments"),
+];
+
+/// All keys, under today's names, with their flags.
+pub fn keys() -> &'static [(&'static str, &'static Arg)] {
+    static KEYS: LazyLock<Vec<(&str, &Arg)>> = LazyLock::new(|| {
+        let key = |id| RENAMED.iter().find(|(field, _)| *field == id).map_or(id, |(_, key)| *key);
+        ids(&SubmissionFlags::default().values.job).map(|id| (key(id), flag(id))).collect()
+    });
+    &KEYS
 }
 
 /// A file whose keys override the options that have been read so far.
@@ -77,8 +91,8 @@ fn find_key(key: &str) -> Result<&'static str, String> {
         None if key == "slice_milliseconds" => "slice",
         None => key,
     };
-    keys().into_iter().find(|id| *id == name).ok_or_else(|| {
-        let known = keys().into_iter().chain(OLD_KEYS.iter().map(|(old, _)| *old));
+    keys().iter().find(|(key, _)| *key == name).map(|(_, flag)| flag.get_id().as_str()).ok_or_else(|| {
+        let known = keys().iter().map(|(key, _)| *key).chain(OLD_KEYS.iter().map(|(old, _)| *old));
         let hint =
             most_similar(key, known).map_or(String::new(), |like| format!(" (did you mean `{like}`?)"));
         format!("unknown key `{key}`{hint}")
@@ -112,15 +126,23 @@ fn parse(key: &str, id: &str, value: Value) -> Result<JobOptions, String> {
         }
     };
     match SubmissionFlags::try_from(words) {
-        Ok(flags) => Ok(flags.options),
-        Err(error) => Err(error.source().map_or_else(|| error.kind().to_string(), ToString::to_string)),
+        Ok(flags) => Ok(flags.values.job),
+        Err(error) => Err(problem_of(&error)),
+    }
+}
+
+/// What is wrong with a value, without the name of its flag.
+fn problem_of(error: &clap::Error) -> String {
+    match (error.kind(), error.get(ContextKind::InvalidValue), error.get(ContextKind::ValidValue)) {
+        (ErrorKind::InvalidValue, Some(text), Some(choices)) => format!("`{text}` is not one of {choices}"),
+        (kind, ..) => error.source().map_or_else(|| kind.to_string(), ToString::to_string),
     }
 }
 
 /// Arguments and variables can contain commas and bars, so only blanks separate them.
 fn split_items(id: &str, text: &str) -> Vec<String> {
     match id {
-        "arguments" | "environment" => text.split_whitespace().map(str::to_owned).collect(),
+        "listed_arguments" | "environment" => text.split_whitespace().map(str::to_owned).collect(),
         _ => text.split([' ', '\t', ',', '|']).filter(|item| !item.is_empty()).map(str::to_owned).collect(),
     }
 }
@@ -144,17 +166,16 @@ fn in_form_of_flag(key: &str, text: &str) -> Result<String, String> {
 /// A relative path in a file starts at the folder of that file. The same keys also take scripts and topologies as text.
 fn resolve_paths(options: &mut JobOptions, file: &Path) {
     let folder = file.parent().unwrap_or(Path::new(""));
-    let resolve = |value: &mut String| *value = folder.join(&value).to_string_lossy().into_owned();
-    for script in [&mut options.churn, &mut options.faults].into_iter().flatten() {
-        if !is_script_text(script) {
-            resolve(script);
+    for script in [&mut options.common.churn, &mut options.common.faults].into_iter().flatten() {
+        if !is_script_text(&script.to_string_lossy()) {
+            *script = folder.join(&script);
         }
     }
-    if let Some(topology) = &mut options.topology
+    if let Some(topology) = &mut options.real.links.topology
         && !topology.contains('\n')
         && !Generator::is_named(topology)
     {
-        resolve(topology);
+        *topology = folder.join(&topology).to_string_lossy().into_owned();
     }
 }
 
@@ -163,10 +184,10 @@ fn resolve_paths(options: &mut JobOptions, file: &Path) {
 fn submission_of(
     read: impl FnOnce(&mut OptionFile<'_>) -> Result<(), Failure>,
 ) -> Result<splay_protocol::submission::Submission, String> {
-    let mut options = JobOptions::default();
+    let task = super::task::JobTask { app: "x.lua".into(), ..Default::default() };
+    let mut options = task.flags.values.job.clone();
     read(&mut OptionFile { path: Path::new(""), options: &mut options })
         .map_err(|error| error.to_string()[1..].to_owned())?;
-    let mut submission = Default::default();
-    options.apply(&mut submission)?;
-    Ok(submission)
+    let request = super::request::JobRequest::new(&task, options, Default::default());
+    request.map(|request| request.submission).map_err(|error| error.to_string())
 }

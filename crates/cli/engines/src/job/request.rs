@@ -1,21 +1,19 @@
 //! The options of a submitted job: from the header of the program, a TOML file and the command line. A later
 //! source overrides an earlier one.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use splay_common::failure::Failure;
 use splay_files::SizeLimit;
 use splay_model::ListType;
 use splay_model::churn::ExpandOptions;
-use splay_model::groups::Group;
 use splay_model::script::{Script, is_script_text, split_rules};
 use splay_model::seed::Seed;
-use splay_model::topology::Generator;
 use splay_protocol::submission::Submission;
-use splay_reporters::job_checks::{check_time, set_check_time};
 use splay_reporters::warnings;
 
+use super::flags::SubmissionFlags;
 use super::option_files::OptionFile;
 use super::options::JobOptions;
 use super::spec::{Submitter, Testbed, TestbedSpec, job_defaults};
@@ -23,8 +21,7 @@ use super::task::JobTask;
 use crate::input::churn::{ExpandedChurn, Origin, interpret, read, read_text, warn};
 use crate::input::groups::{check_pins, divide};
 use crate::input::scenario::{Scenario, ScenarioSource, initial_instances};
-use crate::input::topology::{PlacedTopology, SiteSource, check_generator_units};
-use crate::run::spec::{RealOptions, TimeLimit};
+use crate::input::topology::SiteSource;
 use crate::spec::Common;
 
 #[derive(Debug, Clone)]
@@ -38,6 +35,62 @@ pub struct JobRequest {
 }
 
 impl JobRequest {
+    /// Reads the files that the options name, and counts the nodes. `job` has the testbed's defaults.
+    pub(super) fn new(
+        task: &JobTask,
+        options: JobOptions,
+        mut job: Submission,
+    ) -> Result<JobRequest, Failure> {
+        options.apply(&mut job).map_err(Failure::Usage)?;
+        let JobOptions { common, mut real, listed_arguments, native, .. } = options;
+        let mut common = complete(Common { arguments: listed_arguments, ..common }, task, &job);
+        real.links.resolve_for_sockets()?;
+        job.topology = real.links.topology.take_if(|text| text.contains('\n'));
+        let topology = real.links.topology.clone();
+        let has_faults = common.faults.is_some() || real.links.loss().is_some();
+        if task.runs.is_some() || !common.groups.is_empty() || topology.is_some() || has_faults {
+            // The results record the seed, and it decides how many nodes a script has, so the controller must not draw another.
+            common.seed.get_or_insert_with(|| rand::random::<u32>().into());
+        }
+        let seed = Seed::new(common.seed.unwrap_or(1));
+        let mut sites = SiteSource { topology, seed, order: real.topology_places, most_live: None };
+
+        let inline = common.churn.take_if(|churn| is_script_text(&churn.to_string_lossy()));
+        let text = match &common.churn {
+            Some(file) => Some(read(file)?),
+            None => inline.map(|rules| split_rules(&rules.to_string_lossy())),
+        };
+        let churn_name = common.churn.clone().unwrap_or_else(|| "churn".into());
+        let mut expanded = None;
+        let mut initial = None;
+        if let Some(text) = text {
+            initial = initial_instances(Some(&churn_name), common.size).filter(|_| task.flags.has("size"));
+            let (text, churn) = complete_churn(&churn_name, text, initial, &common, &sites)?;
+            job.churn = Some(text);
+            job.instances = common.size;
+            expanded = Some(churn);
+        } else if common.churn_seed.is_some() {
+            return Err(Failure::Usage("--churn-seed needs --churn".to_owned()));
+        }
+        let (nodes, groups) = divide(&common.groups, common.size, expanded.as_ref(), u32::MAX)?;
+        check_pins(&groups, sites.topology.as_deref(), sites.order)?;
+        if sites.topology.is_some() {
+            sites.most_live = expanded.as_ref().and_then(ExpandedChurn::most_live);
+        }
+        common.size = initial.unwrap_or(1);
+        common.churn_seed = expanded.as_ref().and_then(ExpandedChurn::seed);
+
+        let scenario = read_faults(common.faults.as_deref())?.with_churn(&churn_name, expanded);
+        scenario.check_real(true)?;
+        let scenario = scenario.with_groups(&groups, nodes, &sites)?;
+
+        let submitter = Submitter::Submit(Box::new(task.clone()));
+        let mut spec = TestbedSpec::new(common, Testbed { machines: String::new(), real, submitter });
+        spec.set_nodes(nodes, groups);
+        spec.most_live = sites.most_live;
+        Ok(JobRequest { submission: spec.submission(&scenario, job)?, native, scenario, spec })
+    }
+
     /// Refuses a [mistaken request](crate::spec::RunSpec::check_request).
     pub fn check(&self) -> Result<(), Failure> {
         self.spec.common.check_lists()?;
@@ -52,114 +105,47 @@ impl JobRequest {
 
 /// Reads all sources. `source` is the program's text. The arguments from behind `--` replace those of other sources.
 pub fn collect_options(task: &JobTask, source: &[u8]) -> Result<JobRequest, Failure> {
-    let JobTask { app, config, flags, arguments, .. } = task;
-    let mut submission = if flags.has_own_testbed { job_defaults() } else { Submission::default() };
-    let mut options = JobOptions { etcd: submission.etcd, ..JobOptions::default() };
+    let JobTask { app, config, flags, .. } = task;
+    let defaults = if flags.values.has_own_testbed { job_defaults() } else { Submission::default() };
+    let mut options = JobOptions { etcd: defaults.etcd, ..SubmissionFlags::default().values.job };
     OptionFile { path: app, options: &mut options }.read_header(source)?;
     // In the headers of the original SPLAY, a size alone means a head list.
-    if options.list_size.is_some() {
-        options.list_type.get_or_insert(ListType::Head);
+    if options.common.list_size.is_some() {
+        options.common.list_type.get_or_insert(ListType::Head);
     }
     if let Some(path) = config {
         OptionFile { path, options: &mut options }.read_toml(&read_text(path, SizeLimit::SETTINGS)?)?;
     }
     flags.apply(&mut options);
-    if !arguments.is_empty() {
-        options.arguments.clone_from(arguments);
-    }
-    options.apply(&mut submission).map_err(Failure::Usage)?;
-    let JobOptions { native, groups: declared, churn, faults, mut topology, latency, list_type, .. } =
-        options;
-    let faults = faults.map(PathBuf::from);
-    let file = churn.as_ref().filter(|churn| !is_script_text(churn)).map(PathBuf::from);
-    submission.churn = file.as_deref().map(read).transpose()?.or(churn.as_deref().map(split_rules));
-    submission.topology = topology.take_if(|text| text.contains('\n'));
-    if let Some(latency) = latency {
-        topology = Some(Generator::of_latency(&latency).map_err(Failure::Usage)?);
-    }
-    if submission.name.is_empty() {
-        submission.name =
-            app.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
-    }
-    if task.runs.is_some() || !declared.is_empty() || topology.is_some() || faults.is_some() {
-        // The results record the seed, and it decides how many nodes a script has, so the controller must not draw another.
-        submission.seed.get_or_insert_with(|| rand::random::<u32>().into());
-    }
-    let seed = Seed::new(submission.seed.unwrap_or(1));
-    let order = submission.topology_places;
-    let mut sites = SiteSource { topology: topology.clone(), seed, order, most_live: None };
-    let (mut expanded, mut initial) = (None, None);
-    if let Some(text) = submission.churn.take() {
-        let file = file.as_deref().unwrap_or(Path::new("churn"));
-        initial =
-            initial_instances(Some(file), submission.instances).filter(|_| flags.options.instances.is_some());
-        let (text, churn) = complete_churn(file, text, initial, &declared, &sites, seed)?;
-        (submission.churn, expanded) = (Some(text), Some(churn));
-    }
-    let (nodes, groups) = divide(&declared, submission.instances, expanded.as_ref(), u32::MAX)?;
-    check_pins(&groups, topology.as_deref(), order)?;
-    submission.add_groups(&groups);
-    if expanded.is_none() {
-        submission.instances = nodes;
-    }
-    if let Some(topology) = &topology {
-        check_generator_units(topology)?;
-        sites.most_live = expanded.as_ref().and_then(ExpandedChurn::most_live);
-        let placed = PlacedTopology::new(topology, nodes, &groups, &sites)?;
-        submission.topology_places = placed.order;
-        submission.topology = Some(placed.submit(&mut submission.emulation));
-    }
-    let mut scenario = Scenario::default();
-    if let Some(path) = &faults {
-        scenario = Scenario::load(&ScenarioSource { faults: Some(path), ..ScenarioSource::default() })?;
-        if scenario.churn.is_some() {
-            return Err(Failure::Usage(format!("{}: pass churn rules with --churn", path.display())));
-        }
-    }
-    scenario = scenario.with_churn(file.as_deref().unwrap_or(Path::new("churn")), expanded.clone());
-    if faults.is_some() {
-        scenario.check_real(true)?;
-        scenario = scenario.with_groups(&groups, nodes, &sites)?;
-        scenario.submit_faults(&mut submission, nodes, seed)?;
-    }
-    if let Some(time) = task.check_time {
-        set_check_time(&mut submission, time);
-    }
+    JobRequest::new(task, options, defaults)
+}
 
-    let common = Common {
-        app: app.clone(),
-        size: initial.unwrap_or(1),
-        groups: declared,
-        cores: submission.emulation.cores,
-        churn: file,
-        churn_seed: expanded.as_ref().and_then(ExpandedChurn::seed),
-        faults,
-        grace: Duration::try_from_secs_f64(submission.grace_time).unwrap_or_default(),
-        list_type: if submission.list_size > 0 { list_type } else { Some(submission.list_type) },
-        list_size: Some(submission.list_size).filter(|&size| size > 0),
-        seed: submission.seed,
-        time_limit: Duration::try_from_secs_f64(submission.max_time).ok(),
-        check_time: check_time(&submission),
-        max_memory_bytes: Some(submission.limits.max_memory_bytes),
-        plot: Vec::new(),
-        sandbox: true,
-        data_files: task.files.clone(),
-        ports: Some(submission.limits.ports).filter(|&ports| ports > 1),
-        arguments: submission.arguments.clone(),
-    };
-    let real = RealOptions {
-        slice: TimeLimit(Some(Duration::from_millis(submission.limits.slice_milliseconds.into()))),
-        topology,
-        topology_of_latency: None,
-        topology_places: order,
-        queues: submission.emulation.queues().into(),
-        public: !submission.is_private(),
-    };
-    let submitter = Submitter::Submit(Box::new(task.clone()));
-    let mut spec = TestbedSpec::new(common, Testbed { machines: String::new(), real, submitter });
-    spec.set_nodes(nodes, groups);
-    spec.most_live = sites.most_live;
-    Ok(JobRequest { submission, native, scenario, spec })
+/// Fills in what the task and the testbed's defaults say.
+fn complete(mut common: Common, task: &JobTask, defaults: &Submission) -> Common {
+    common.app.clone_from(&task.app);
+    common.data_files.clone_from(&task.files);
+    if !task.arguments.is_empty() {
+        common.arguments.clone_from(&task.arguments);
+    }
+    common.sandbox = true;
+    common.time_limit.get_or_insert(Duration::from_secs_f64(defaults.max_time));
+    common.max_memory_bytes.get_or_insert(defaults.limits.max_memory_bytes);
+    common.ports.take_if(|ports| *ports == 1);
+    // A short list without a type is refused later.
+    if common.check_lists().is_ok() {
+        common.fill_defaults();
+    }
+    common
+}
+
+fn read_faults(path: Option<&Path>) -> Result<Scenario, Failure> {
+    let scenario = Scenario::load(&ScenarioSource { faults: path, ..ScenarioSource::default() })?;
+    match (path, &scenario.churn) {
+        (Some(path), Some(_)) => {
+            Err(Failure::Usage(format!("{}: pass churn rules with --churn", path.display())))
+        }
+        _ => Ok(scenario),
+    }
 }
 
 /// Checks churn, so that an error names its line, and writes the nodes of `-n` into a script. The controller takes the
@@ -168,13 +154,13 @@ fn complete_churn(
     file: &Path,
     text: String,
     initial: Option<u32>,
-    groups: &[Group],
+    common: &Common,
     sites: &SiteSource,
-    seed: Seed,
 ) -> Result<(String, ExpandedChurn), Failure> {
     let script = Script::parse_for_job(&text).unwrap_or_default();
-    let settings = ExpandOptions { seed: script.seed.or(Some(seed.number)), ..ExpandOptions::default() };
-    let expanded = interpret(&text, initial, groups, sites, &settings);
+    let seed = common.churn_seed.or(script.seed).unwrap_or(sites.seed.number);
+    let settings = ExpandOptions { seed: Some(seed), ..ExpandOptions::default() };
+    let expanded = interpret(&text, initial, &common.groups, sites, &settings);
     let expanded = expanded.map_err(|error| Failure::Source { path: file.to_owned(), error })?;
     warn(file, &expanded.warnings);
     let needs_groups = || {
@@ -182,8 +168,10 @@ fn complete_churn(
             .is_ok_and(|plain| plain.trace == expanded.trace)
     };
     match (initial, &expanded.origin) {
-        // The controller knows no groups. It refuses a script with faults.
-        (_, Origin::Script { .. }) if needs_groups() && script.faults.is_empty() => {
+        // The controller knows neither groups nor `--churn-seed`. It refuses a script with faults.
+        (_, Origin::Script { .. })
+            if (common.churn_seed.is_some() || needs_groups()) && script.faults.is_empty() =>
+        {
             return Ok((expanded.trace.to_string(), expanded));
         }
         (Some(nodes), Origin::Script { .. }) => return Ok((format!("at 0s join {nodes}\n{text}"), expanded)),
@@ -197,8 +185,9 @@ fn complete_churn(
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+
     use super::*;
-    use crate::job::flags::SubmissionFlags;
 
     fn parse(words: &[&str]) -> Result<SubmissionFlags, clap::Error> {
         Vec::from_iter(words.iter().map(|word| word.to_string())).try_into()
@@ -285,6 +274,17 @@ mod tests {
     }
 
     #[test]
+    fn a_flag_with_its_default_value_still_overrides_the_header() {
+        let source = b"BEGIN SPLAY RESOURCES RESERVATION\ninstances 5\ngrace_time 9\nslice 2s\nEND SPLAY RESOURCES RESERVATION";
+        let job = |words| {
+            let job = collect_options(&task("a.lua", words), source).unwrap().submission;
+            (job.instances, job.grace_time, job.limits.slice_milliseconds)
+        };
+        assert_eq!(job(&[]), (5, 9.0, 2000));
+        assert_eq!(job(&["-n1", "--grace=5s", "--slice=10s"]), (1, 5.0, 10_000));
+    }
+
+    #[test]
     fn a_later_source_can_turn_a_switch_off_and_empty_a_list() {
         let folder = tempfile::tempdir().unwrap();
         let config = folder.path().join("job.toml");
@@ -310,18 +310,19 @@ mod tests {
             request.map(|request| (request.submission, request.native)).map_err(|error| error.to_string())
         };
         let plain = job(parse(&["--seed=1"]).unwrap());
-        for key in crate::job::option_files::keys().into_iter().filter(|key| *key != "seed") {
+        for &(key, flag) in crate::job::option_files::keys().iter().filter(|(key, _)| *key != "seed") {
             let values = ["7", "0.5", "random", "shuffled", "fifo", "ch", "a=1", "1"];
             let values = match key {
                 "churn" => &["at 0s join 3"],
                 "faults" => &[script.to_str().unwrap()],
                 "topology" => &["star:latency=7ms"],
                 "latency" => &["7ms"],
+                "loss" => &["7%"],
                 "scheduled_at" => &["2126-03-01T18:30:00Z"],
                 _ => &values[..],
             };
             let parsed = values.iter().find_map(|value| {
-                let mut words = crate::job::flags::flag_words(key, &[value.to_string()]);
+                let mut words = crate::job::flags::flag_words(flag.get_id().as_str(), &[value.to_string()]);
                 words.push("--seed=1".to_owned());
                 SubmissionFlags::try_from(words).ok()
             });
@@ -398,7 +399,7 @@ mod tests {
             ("--host", "192.0.2.0/24", "is no mask such as 192.0.2.*"),
             ("--country", "eu", "`eu` is no country: write europe"),
             ("--country", "Switzerland", "neither a country code such as ch"),
-            ("--topology-places", "any", "is not auto, ordered or shuffled"),
+            ("--topology-places", "any", "auto, ordered, shuffled"),
         ] {
             let error = parse(&[flag, value]).unwrap_err();
             let text = error.to_string();

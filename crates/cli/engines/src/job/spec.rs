@@ -1,10 +1,14 @@
 //! The spec of a run on a testbed, which is either a job of `splay submit` or the only job of `splay run --on`.
 
 use serde::Serialize;
+use splay_common::failure::Failure;
 use splay_model::Limits;
 use splay_protocol::submission::{PlaceOrder, Submission};
+use splay_reporters::job_checks::set_check_time;
 
 use super::task::JobTask;
+use crate::input::scenario::Scenario;
+use crate::run::placed_topology;
 use crate::run::spec::{Local, LocalSpec, RealOptions, SYNTAX};
 use crate::spec::{Common, Engine, RunSpec};
 
@@ -60,6 +64,49 @@ impl TestbedSpec {
         fill_defaults(&mut spec.common);
         spec
     }
+
+    /// Turns the run into a job. `job` has the defaults, and the options that only a testbed has. If it has churn, the controller
+    /// counts the instances.
+    pub fn submission(&self, scenario: &Scenario, mut job: Submission) -> Result<Submission, Failure> {
+        let (common, real) = (&self.common, &self.engine.real);
+        if job.name.is_empty() {
+            job.name.clone_from(&self.name);
+        }
+        if job.churn.is_none() {
+            job.instances = self.instances;
+            job.churn = scenario.churn.as_ref().map(|churn| churn.trace.to_string());
+        }
+        job.seed = common.seed;
+        job.arguments.clone_from(&common.arguments);
+        job.list_type = common.list_type();
+        job.list_size = common.list_size.unwrap_or(0);
+        job.grace_time = common.grace.as_secs_f64();
+        if let Some(limit) = common.time_limit {
+            job.max_time = limit.as_secs_f64();
+        }
+        set_check_time(&mut job, common.check_time);
+
+        let no_limit = || Failure::Usage("--slice off: a job's threads need a limit".to_owned());
+        // Rounding up keeps a short time from becoming 0.
+        let slice = real.slice.0.ok_or_else(no_limit)?.as_nanos().div_ceil(1_000_000);
+        job.limits.slice_milliseconds = u32::try_from(slice).unwrap_or(u32::MAX);
+        job.limits.max_memory_bytes = common.max_memory_bytes.unwrap_or(job.limits.max_memory_bytes);
+        job.limits.ports = common.ports_per_instance();
+        if real.public {
+            job.private = Some(false);
+        }
+
+        job.add_groups(&self.groups);
+        job.emulation.cores = common.cores;
+        job.emulation.set_queues(real.links.queues());
+        job.topology_places = real.topology_places;
+        if let Some(placed) = placed_topology(self, real)? {
+            job.topology_places = placed.order;
+            job.topology = Some(placed.submit(&mut job.emulation));
+        }
+        scenario.with_loss(real.links.loss())?.submit_faults(&mut job, self.instances, self.seed())?;
+        Ok(job)
+    }
 }
 
 /// On other machines, instances are in the sandbox without `--sandbox`.
@@ -101,7 +148,7 @@ impl Engine for Testbed {
     }
 
     fn topology(&self) -> Option<&str> {
-        self.real.topology.as_deref()
+        self.real.links.topology.as_deref()
     }
 
     fn place_order(&self) -> PlaceOrder {

@@ -5,11 +5,9 @@
 
 use std::ffi::OsString;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use splay_common::shipped::argument_of;
-use splay_model::quantity::duration_text;
 
 use super::flags::SubmissionFlags;
 use crate::input::task;
@@ -24,7 +22,6 @@ pub struct JobTask {
     pub config: Option<PathBuf>,
     /// The files and folders to send with the program.
     pub files: Vec<PathBuf>,
-    pub check_time: Option<Duration>,
     pub controller: Option<String>,
     /// Follow the job, and keep its results below this folder.
     pub runs: Option<PathBuf>,
@@ -36,7 +33,7 @@ impl JobTask {
     /// also needs [`JobTask::variable`] in its environment.
     pub fn arguments(&self) -> Vec<OsString> {
         let mut public = self.clone();
-        public.flags.options.environment.clear();
+        public.flags.values.job.environment.clear();
         let mut words = task::arguments("submit", &self.app, &public);
         words.extend(["--quiet", "--no-progress", "--kill-on-exit"].map(OsString::from));
         words
@@ -44,31 +41,30 @@ impl JobTask {
 
     /// The name and value of the environment variable that completes [`JobTask::arguments`].
     pub fn variable(&self) -> (&'static str, String) {
-        (VARIABLES, serde_json::json!(self.flags.options.environment).to_string())
+        (VARIABLES, serde_json::json!(self.flags.values.job.environment).to_string())
     }
 
     /// Parses the value of `--task`, and completes it from the environment.
     pub fn of_parent(text: &str) -> Result<JobTask, String> {
         let mut task: JobTask = task::parse(text).map_err(|error| error.to_string())?;
         let variables = std::env::var(VARIABLES).map_err(|error| format!("{VARIABLES}: {error}"))?;
-        task.flags.options.environment =
+        task.flags.values.job.environment =
             task::parse(&variables).map_err(|error| format!("{VARIABLES}: {error}"))?;
         Ok(task)
     }
 
     /// The command that submits the job again.
     pub(super) fn command_line(&self) -> Vec<String> {
-        let JobTask { app, flags, config, files, check_time, controller, runs, arguments } = self;
+        let JobTask { app, flags, config, files, controller, runs, arguments } = self;
         let mut flags = flags.clone();
         // The values may be secrets. A name alone is refused, so nobody repeats the job with a wrong value.
-        for variable in &mut flags.options.environment {
+        for variable in &mut flags.values.job.environment {
             variable.truncate(variable.find('=').unwrap_or(variable.len()));
         }
         let mut words = vec!["splay".to_owned(), "submit".to_owned(), argument_of(app)];
         words.extend(Vec::from(flags));
         words.extend(config.iter().map(|path| format!("--config={}", path.display())));
         words.extend(files.iter().map(|path| format!("--file={}", path.display())));
-        words.extend(check_time.map(|time| format!("--check-time={}", duration_text(time))));
         words.extend(controller.iter().map(|name| format!("--controller={name}")));
         if let Some(runs) = runs {
             words.extend(["--wait".to_owned(), format!("--results={}", runs.display())]);

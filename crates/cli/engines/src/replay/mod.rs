@@ -25,7 +25,7 @@ use serde::de::IgnoredAny;
 use splay_common::failure::{Failure, STATUS_DIFFERS, STATUS_INTERRUPTED, print_status};
 use splay_common::interrupt::Interrupt;
 use splay_model::quantity::{duration, duration_text};
-use splay_report::{CheckReport, Event, EventKind};
+use splay_report::{CheckReport, EventKind};
 use splay_reporters::instance_set::InstanceSet;
 use splay_simulator::recording::{EntryKind, Recorder};
 use splay_viewer::{PageHead, write_page};
@@ -249,7 +249,7 @@ fn replay(args: &ReplayArgs) -> Result<ExitCode, Failure> {
     let mut is_violated = false;
     let (mut simulation, scratch) = setup.begin(move |report| {
         if let EventKind::Checked { check, .. } = &report.what
-            && let CheckReport::Violated { name, message, .. } = *check
+            && let CheckReport::Violated { name, message, .. } = &**check
             && !is_violated
         {
             is_violated = true;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use splay_common::failure::Failure;
 use splay_drivers::driver::Step;
 use splay_model::message_kind;
-use splay_runtime::host::{Event, EventKind};
+use splay_runtime::host::EventKind;
 use splay_simulator::Simulation;
 use splay_simulator::dissect::calls::Calls;
 use splay_simulator::observer::{Observation, Packet};

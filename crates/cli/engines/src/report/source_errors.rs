@@ -42,8 +42,8 @@ impl ProgramSources {
 
     /// Adds source lines to the error in a report, if it has one.
     pub fn annotate_report(&self, mut report: Event) -> Event {
-        if let EventKind::ThreadDied { error, .. } | EventKind::Ended { ending: EndReason::Error(error), .. } =
-            &mut report.what
+        if let EventKind::ThreadDied { error, .. }
+        | EventKind::Ended { ending: EndReason::Error(error), .. } = &mut report.what
         {
             *error = self.annotate(error);
         }

@@ -163,13 +163,19 @@ mod tests {
 
     fn start_both(run: &mut Dispatcher) {
         for instance in [1, 2] {
-            run.on_input(DispatcherInput::Report(Event { at: S(1000), what: EventKind::Started { instance } }), S(0));
+            run.on_input(
+                DispatcherInput::Report(Event { at: S(1000), what: EventKind::Started { instance } }),
+                S(0),
+            );
         }
     }
 
     fn end(instance: u32) -> DispatcherInput {
         let (reason, usage) = (EndReason::Finished, ResourceUsage::default());
-        DispatcherInput::Report(Event { at: S(1001), what: EventKind::Ended { instance, ending: reason, usage, drawn: 0 } })
+        DispatcherInput::Report(Event {
+            at: S(1001),
+            what: EventKind::Ended { instance, ending: reason, usage, drawn: 0 },
+        })
     }
 
     #[test]

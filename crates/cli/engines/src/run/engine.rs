@@ -16,7 +16,7 @@ use splay_common::failure::Failure;
 use splay_drivers::emulation::JobTraffic;
 use splay_drivers::real::{Boundary, Waker};
 use splay_model::{Job, NodeLists};
-use splay_runtime::host::{InstanceConfig, InstanceNumber, Event, WorkerConfig};
+use splay_runtime::host::{Event, InstanceConfig, InstanceNumber, WorkerConfig};
 use splay_runtime::vm::Interrupter;
 use splay_runtime::worker::{self, NewWorker, StepResult, Worker, WorkerActivity, WorkerLoad};
 

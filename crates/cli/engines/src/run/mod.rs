@@ -228,7 +228,7 @@ pub fn placed_topology(
     spec: &RunSpec<impl run_spec::Engine>,
     real: &RealOptions,
 ) -> Result<Option<PlacedTopology>, Failure> {
-    let Some(name) = &real.topology else { return Ok(None) };
+    let Some(name) = &real.links.topology else { return Ok(None) };
     check_generator_units(name)?;
     let source = SiteSource { order: real.topology_places, ..spec.site_source() };
     PlacedTopology::new(name, spec.instances, &spec.groups, &source).map(Some)
@@ -262,7 +262,7 @@ fn network(
         }
         None => network,
     };
-    Ok(network.map(|network| network.with_queues(spec.engine.real.queues.queues())))
+    Ok(network.map(|network| network.with_queues(spec.engine.real.links.queues())))
 }
 
 /// A topology, and the site of each instance.

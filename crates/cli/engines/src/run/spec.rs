@@ -10,15 +10,13 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use splay_common::failure::Failure;
 use splay_common::pool::cores;
 use splay_model::quantity::{counted, duration_text, positive_duration};
-use splay_model::queues::Queues;
-use splay_model::topology::Generator;
 use splay_protocol::submission::PlaceOrder;
 
 use super::args::RunArgs;
 use crate::input::churn::ExpandedChurn;
 use crate::input::groups::{check_pins, divide};
 use crate::input::jit::Jit;
-use crate::input::network_options::QueueOptions;
+use crate::input::network_options::{EmulatedKeys, LinkOptions};
 use crate::input::options::{options, written_as};
 use crate::input::scenario::Scenario;
 use crate::spec::{Common, DEFAULT_PORT, Engine, RunSpec, Syntax, json};
@@ -69,28 +67,15 @@ options!(
         #[arg(help_heading = "Instances", hide_short_help = true)]
         #[serde(rename = "slice_seconds")]
         pub slice: TimeLimit,
-        /// Emulate this topology: a file, or one such as `star:latency=20ms`.
-        ///
-        /// The file can be ModelNet XML, GraphML, GML, BRITE or a latency table. See `splay topology --help`.
-        #[arg(long, value_name = "FILE|SPEC", help_heading = "Network")]
-        #[serde(rename = "emulated_topology", skip_serializing_if = "Option::is_none")]
-        pub topology: Option<String>,
-        /// One-way latency to add to each packet.
-        #[arg(long = "latency", value_name = "TIME", value_parser = Generator::of_latency)]
-        #[arg(conflicts_with = "topology", help_heading = "Network")]
-        // Resolving the spec moves it to `topology`.
-        #[serde(skip)]
-        pub topology_of_latency: Option<String>,
+        #[command(flatten)]
+        #[serde(flatten, with = "EmulatedKeys")]
+        pub links: LinkOptions,
         /// Order in which instances are assigned to the topology's sites.
-        #[arg(long, value_name = "ORDER", default_value = "auto", requires = "topology")]
+        #[arg(long, value_name = "ORDER", default_value = "auto", requires = "topology", ignore_case = true)]
         #[arg(value_parser = EnumValueParser::<PlaceKind>::new().map(PlaceOrder::from))]
         #[arg(help_heading = "Network", hide_short_help = true)]
         #[serde(default, skip_serializing_if = "is_auto")]
         pub topology_places: PlaceOrder,
-        #[command(flatten)]
-        #[serde(rename = "emulated_queues", with = "queues")]
-        #[serde(default = "queues::default", skip_serializing_if = "queues::is_default")]
-        pub queues: QueueOptions,
         /// Let other programs and machines call the instances and send them messages.
         ///
         /// Otherwise, only the run's own instances can, and servers listen on loopback unless they name an address.
@@ -148,7 +133,7 @@ impl Engine for Local {
     }
 
     fn topology(&self) -> Option<&str> {
-        self.real.topology.as_deref()
+        self.real.links.topology.as_deref()
     }
 
     fn place_order(&self) -> PlaceOrder {
@@ -160,8 +145,7 @@ impl LocalSpec {
     /// Counts the instances, fills in the defaults that are the same on every machine, and rejects options that don't work
     /// together. Returns the scripts, because a pipe can be read only once. Resolving a spec again changes nothing.
     pub(super) fn resolve(&mut self, is_remote: bool) -> Result<Scenario, Failure> {
-        let real = &mut self.engine.real;
-        real.topology = real.topology.take().or(real.topology_of_latency.take());
+        self.engine.real.links.resolve_for_sockets()?;
         let scenario = self.load_scenario()?;
         if is_remote {
             scenario.check_testbed()?;
@@ -178,9 +162,7 @@ impl LocalSpec {
         if self.common.churn.is_some() {
             self.common.churn_seed = churn.and_then(ExpandedChurn::seed);
         }
-        let real = &mut self.engine.real;
-        real.queues = real.queues.queues().into();
-        check_pins(&self.groups, real.topology.as_deref(), real.topology_places)?;
+        check_pins(&self.groups, self.engine.topology(), self.engine.place_order())?;
         scenario.with_groups(&self.groups, nodes, &self.site_source())
     }
 }
@@ -257,27 +239,6 @@ mod jit_as_boolean {
             Some(true) => Jit::On,
             Some(false) => Jit::Off,
         })
-    }
-}
-
-/// A real run stores its queues in the form of [`Queues`].
-mod queues {
-    use super::*;
-
-    pub fn default() -> QueueOptions {
-        Queues::default().into()
-    }
-
-    pub fn is_default(options: &QueueOptions) -> bool {
-        options.queues().is_default()
-    }
-
-    pub fn serialize<S: Serializer>(options: &QueueOptions, serializer: S) -> Result<S::Ok, S::Error> {
-        options.queues().serialize(serializer)
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<QueueOptions, D::Error> {
-        Queues::deserialize(deserializer).map(QueueOptions::from)
     }
 }
 

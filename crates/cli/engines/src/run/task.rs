@@ -41,7 +41,9 @@ impl RunTask {
     pub fn resolve(&mut self, is_remote: bool) -> Result<(Scenario, Option<FaultPlan>), Failure> {
         let scenario = self.spec.resolve(is_remote)?;
         check_only(self.output.only.as_ref(), self.spec.instances)?;
-        let plan = scenario.fault_plan(self.spec.instances, self.spec.seed())?;
+        let plan = scenario
+            .with_loss(self.spec.engine.real.links.loss())?
+            .fault_plan(self.spec.instances, self.spec.seed())?;
         Ok((scenario, plan))
     }
 
@@ -54,7 +56,7 @@ impl RunTask {
             let placed = super::placed_topology(&self.spec, real)?;
             Ok(placed.is_some_and(|placed| placed.loaded.topology.limits_bandwidth()))
         };
-        self.spec.check_request(&scenario, real.queues.queues(), has_bandwidth)?;
+        self.spec.check_request(&scenario, real.links.queues(), has_bandwidth)?;
         Ok((scenario, plan))
     }
 

@@ -177,7 +177,7 @@ impl Prefix {
         let reports = std::mem::take(&mut *self.reports.lock().unwrap_or_else(PoisonError::into_inner));
         let scenario = self.simulation.take_scenario_reports();
         for report in &reports {
-            self.report_count += match report.what {
+            self.report_count += match &report.what {
                 EventKind::Checked { check, .. } if matches!(**check, CheckReport::Violated { .. }) => {
                     return false;
                 }

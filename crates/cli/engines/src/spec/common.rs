@@ -1,4 +1,5 @@
-//! The options that every engine has.
+//! The options that every engine has. A field here is a flag of `sim`, `run` and `submit`, and a key of experiments, of a job's header
+//! and of `options.json`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,6 +16,7 @@ use splay_model::seed::Seed;
 use splay_overlay_svg::PictureKind;
 
 use super::json;
+use crate::input::numbers::{positive, whole};
 use crate::input::options::options;
 use crate::input::scenario::initial_instances;
 
@@ -66,21 +68,21 @@ options!(
         #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Faults")]
         #[serde(skip_serializing_if = "Option::is_none")]
         pub faults: Option<PathBuf>,
-        /// Time allowed for job.on_stop when an instance leaves gracefully.
+        /// Time allowed for job.on_stop when an instance leaves gracefully, or its job is killed.
         #[arg(long, value_name = "TIME", value_parser = duration, default_value = "5s")]
         #[arg(help_heading = "Faults", hide_short_help = true)]
         #[serde(rename = "grace_seconds", with = "json::seconds")]
         pub grace: Duration,
         /// Choose each list's nodes [default: head].
-        #[arg(long, value_name = "TYPE")]
+        #[arg(long, value_name = "TYPE", ignore_case = true)]
         #[arg(value_parser = EnumValueParser::<ListKind>::new().map(ListType::from))]
         #[arg(help_heading = "Instances")]
         pub list_type: Option<ListType>,
         /// Give each instance a list of K nodes; needs --list-type [default: all].
-        #[arg(long, value_name = "K", help_heading = "Instances")]
+        #[arg(long, value_name = "K", value_parser = whole::<u32>, help_heading = "Instances")]
         pub list_size: Option<u32>,
         /// Seed all random choices.
-        #[arg(long, value_name = "S", help_heading = "Run")]
+        #[arg(long, value_name = "S", value_parser = whole::<u64>, help_heading = "Run")]
         pub seed: Option<u64>,
         /// Stop after this time, such as 500ms, 60s or 1m30s.
         #[arg(long = "for", value_name = "TIME", value_parser = positive_duration, help_heading = "Run")]
@@ -93,8 +95,8 @@ options!(
         #[arg(help_heading = "Run", hide_short_help = true)]
         #[serde(rename = "check_seconds", with = "json::seconds")]
         pub check_time: Duration,
-        /// Limit each instance's Lua memory, such as 64MB [default: no limit; with --sandbox, as in the
-        /// program's header, or 20MiB].
+        /// Limit each instance's Lua memory, such as 64MB [default: no limit; with --sandbox or in a
+        /// submitted job, as in the program's header, or 20MiB].
         #[arg(long = "memory", value_name = "SIZE", value_parser = size)]
         #[arg(help_heading = "Instances", hide_short_help = true)]
         pub max_memory_bytes: Option<u64>,
@@ -112,8 +114,9 @@ options!(
         #[arg(help_heading = "Instances", hide_short_help = true)]
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub data_files: Vec<PathBuf>,
-        /// Give each instance N consecutive ports [default: 1; with --sandbox, as in the program's header].
-        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+        /// Give each instance N consecutive ports [default: 1; with --sandbox or in a submitted job, as in
+        /// the program's header].
+        #[arg(long, value_name = "N", value_parser = positive::<u16>)]
         #[arg(help_heading = "Network", hide_short_help = true)]
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub ports: Option<u16>,

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
-use std::time::Duration;
 
 use clap::{Args, Command, FromArgMatches};
 use serde::de::DeserializeOwned;
@@ -244,12 +243,10 @@ fn without(mut options: Value, keys: &[&str]) -> Value {
 
 /// The task of a `splay submit` command with the flags that the stored one has.
 fn job_task(words: &[String]) -> JobTask {
-    let flags =
-        words[1..].join(" ").replace("--wait --results runs ", "").replace(" --check-time 2s -- x", "");
+    let flags = words[1..].join(" ").replace("--wait --results runs ", "").replace(" -- x", "");
     JobTask {
         app: words[0].clone().into(),
-        flags: parse::<SubmissionFlags>(&split(&flags)).unwrap(),
-        check_time: Some(Duration::from_secs(2)),
+        flags: SubmissionFlags::try_from(split(&flags)).unwrap(),
         runs: Some("runs".into()),
         arguments: vec!["x".to_owned()],
         ..JobTask::default()
@@ -304,12 +301,12 @@ fn a_job_is_repeated_with_its_own_kind_of_time_limit_and_the_seed_that_it_drew()
         ["--for 5s --strict --label a --label b --longitude -7 --latitude 4 --distance 9", "--strict"]
     {
         let task =
-            JobTask { app: "app.lua".into(), flags: parse(&split(flags)).unwrap(), ..JobTask::default() };
+            JobTask { app: "app.lua".into(), flags: split(flags).try_into().unwrap(), ..JobTask::default() };
         let first = collect_options(&JobTask { runs: Some("runs".into()), ..task.clone() }, b"").unwrap();
         let repeat = first.spec.command_line();
         let (repeated_flags, outputs) = repeat[3..].split_at(repeat.len() - 5);
         assert_eq!(outputs, ["--wait", "--results=runs"]);
-        let again = JobTask { flags: parse(repeated_flags).unwrap(), ..task.clone() };
+        let again = JobTask { flags: repeated_flags.to_vec().try_into().unwrap(), ..task.clone() };
         assert_eq!(again.flags.ends_at_limit(), task.flags.ends_at_limit(), "{repeat:?}");
         assert_eq!(collect_options(&again, b"").unwrap().submission, first.submission, "{repeat:?}");
     }
@@ -317,7 +314,7 @@ fn a_job_is_repeated_with_its_own_kind_of_time_limit_and_the_seed_that_it_drew()
 
 #[test]
 fn the_values_of_a_jobs_variables_are_on_no_command_line() {
-    let flags = parse(&split("--env KEY=secret")).unwrap();
+    let flags = split("--env KEY=secret").try_into().unwrap();
     let task = JobTask { app: "app.lua".into(), flags, ..JobTask::default() };
     let repeat = collect_options(&task, b"").unwrap().spec.command_line();
     let words = format!("{repeat:?} {:?}", task.arguments());

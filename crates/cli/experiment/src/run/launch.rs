@@ -124,7 +124,8 @@ impl PlannedRun {
         let mut task = self.resolve()?;
         let mut machine_flags = Vec::new();
         match &mut task {
-            Task::Job(job) => job.flags.has_own_testbed |= has_own_testbed,
+            Task::Job(job) if has_own_testbed => job.flags.use_own_testbed(),
+            Task::Job(_) => {}
             _ => {
                 machine_flags.extend(self.spellings_of(|key| MACHINE_KEYS.contains(&key)).map(OsString::from))
             }

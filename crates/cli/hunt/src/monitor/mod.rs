@@ -24,7 +24,7 @@ use splay_reporters::reporter::Watcher;
 use splay_reporters::script_audit::ScriptAudit;
 use splay_reporters::seeds::ProgramSeeds;
 use splay_reporters::warnings::Departures;
-use splay_runtime::host::{CheckReport, EndReason, NO_FAILURE, Event, EventKind};
+use splay_runtime::host::{CheckReport, EndReason, Event, EventKind, NO_FAILURE};
 use splay_simulator::recording::Recorder;
 use splay_simulator::simulation::Progress;
 use splay_simulator::{EPOCH, Simulation, SimulationConfig};
@@ -321,9 +321,7 @@ impl RunMonitor {
             EventKind::Seeded { instance, seed, .. } => return self.seeds.add(instance, seed),
             EventKind::ThreadDied { instance, message, .. } => (instance, message),
             EventKind::Ended { instance, ending: reason, .. } => match reason {
-                EndReason::Exit(status) if status != 0 => {
-                    (instance, format!("exited with status {status}"))
-                }
+                EndReason::Exit(status) if status != 0 => (instance, format!("exited with status {status}")),
                 EndReason::Error(error) => (instance, error),
                 EndReason::Memory => (instance, "asked for more memory than its limit".to_owned()),
                 EndReason::Exit(_) | EndReason::Finished => return self.finished += 1,

@@ -1,9 +1,10 @@
-//! Runs a job as a source of reports: submits it, hands its events and reports to the run's sink, and kills it when the run has
-//! to stop. `splay run --on` and `splay submit --results` both do this.
+//! Runs a job as a source of reports: submits it, [follows](crate::testbed::follower) it into a results folder, and kills it when the
+//! run has to stop. `splay run --on` and `splay submit --results` both do this.
 
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use splay_common::failure::{Failure, STATUS_INSTANCE_FAILED, print_status};
 use splay_common::interrupt::Interrupt;
@@ -15,11 +16,10 @@ use splay_engines::report::draw::draw;
 use splay_engines::report::run_folder::RunFolder;
 use splay_engines::run::place_instances;
 use splay_files::code;
-use splay_import::churn::expand_schedule;
 use splay_model::departure::{Cause, Departure, DepartureKind};
 use splay_model::host::HOSTS_FILE;
 use splay_protocol::api::{Job, JobState, Kill, Submit, Submitted};
-use splay_protocol::job_reports::{JobReport, ReportKind};
+use splay_protocol::job_reports::ReportKind;
 use splay_protocol::session::Ending;
 use splay_report::event::{Event, EventKind, StopCause};
 use splay_reporters::RunSink;
@@ -31,17 +31,14 @@ use splay_reporters::run_state::JobOutcome;
 use splay_reporters::summary::instances;
 use splay_reporters::warnings::{note, remark, tell, warn};
 
-use super::events::Translator;
 use super::files::FileUses;
 use super::results;
 use crate::testbed::client::{Client, is_temporary, retry};
-use crate::testbed::delivery::Delivery;
-use crate::testbed::follow::{self, JobUpdate};
+use crate::testbed::follow::JobUpdate;
+use crate::testbed::follower::{Followed, Follower, Observer, Streams};
 use crate::testbed::outcome::{goes_on_text, state_text};
 use crate::testbed::up::Testbed;
 use crate::testbed::{fetch_job, fetched};
-
-const TICK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Two working clocks disagree about a duration by less than this fraction.
 const MAX_DRIFT: f64 = 0.001;
@@ -60,21 +57,14 @@ pub struct JobRun<'a> {
 
 impl JobRun<'_> {
     /// Returns the exit status. `testbed` is the testbed's processes, if this command has to keep them running.
-    pub fn execute(&self, client: Client, mut testbed: Option<&mut Testbed>) -> Result<u8, Failure> {
+    pub fn execute(&self, client: Client, testbed: Option<&mut Testbed>) -> Result<u8, Failure> {
         let spec = self.spec;
-        let churn = self.submit.submission.churn.as_deref();
-        let schedule =
-            churn.map(|text| expand_schedule(text, spec.seed())).transpose().map_err(Failure::Usage)?;
         code::await_other_machines();
         let mut folder = RunFolder::create(self.results, spec, self.scenario.churn.as_ref())?;
         place_instances(spec, &spec.engine.real, &mut folder)?;
         let mut sink = folder.sink(self.results, self.output, spec)?;
-        sink.set_audit(self.scenario.audit_of_job(
-            &self.submit.submission,
-            spec.instances,
-            schedule.clone(),
-            spec.seed(),
-        )?);
+        let follower =
+            Follower::new(&self.submit.submission, spec.instances, spec.seed(), self.scenario, &mut sink)?;
         let Submitted { id, .. } = client.send("POST", "/jobs", self.submit)?;
         if testbed.is_none() && !self.output.quiet {
             print_status(&format!("job {id} submitted (seed {})", spec.seed()));
@@ -83,20 +73,24 @@ impl JobRun<'_> {
             Some(testbed) => Some(testbed.folder.path.clone()),
             None => std::env::var_os(fetched::SCRATCH_VARIABLE).map(PathBuf::from),
         };
+        let client = Arc::new(client);
         let mut job = FollowedJob {
             run: self,
-            client: Arc::new(client),
-            id,
+            client: client.clone(),
+            id: id.clone(),
+            testbed,
+            mishaps: Vec::new(),
             sink,
             is_killed: false,
             conditions: Conditions::default(),
             files: FileUses::default(),
             scratch,
         };
-        let mut translator = Translator::new(job.await_start()?, spec.instances, schedule);
-        translator.time_limit = Duration::try_from_secs_f64(self.submit.submission.max_time).ok();
-        job.follow(&mut translator, testbed.as_deref_mut())?;
-        let finished = job.finish(translator.outcome, &folder.results, testbed);
+        let streams = Streams { reports: true, lines: false };
+        let Followed::ToEnd { outcome, .. } = follower.follow(&client, &id, streams, &mut job)? else {
+            return Err(Failure::Interrupted);
+        };
+        let finished = job.finish(outcome, &folder.results);
         let status =
             finished.inspect_err(|failure| fetched::keep_if_unsaved(job.scratch.as_deref(), failure))?;
         let drawn = draw(folder.results.folder(), &spec.common.plot);
@@ -108,6 +102,9 @@ struct FollowedJob<'a> {
     run: &'a JobRun<'a>,
     client: Arc<Client>,
     id: String,
+    testbed: Option<&'a mut Testbed>,
+    /// Those that this command has seen itself.
+    mishaps: Vec<String>,
     sink: RunSink,
     /// The controller has answered the request to kill the job.
     is_killed: bool,
@@ -117,108 +114,29 @@ struct FollowedJob<'a> {
     scratch: Option<PathBuf>,
 }
 
-impl FollowedJob<'_> {
-    /// Returns the time of the start. A job that fails earlier has the reason in its events.
-    fn await_start(&mut self) -> Result<f64, Failure> {
-        while !self.is_interrupted()? {
-            match fetch_job(&self.client, &self.id) {
-                Ok(Job { summary, .. }) => {
-                    if let Some(start) = summary.started_at.or(summary.ended_at) {
-                        return Ok(start);
-                    }
-                }
-                Err(failure) if is_temporary(&failure) => {}
-                Err(failure) => return Err(failure),
-            }
-            std::thread::sleep(TICK_INTERVAL);
-        }
-        self.kill();
-        Err(Failure::Interrupted)
+impl Observer for FollowedJob<'_> {
+    fn sink(&mut self) -> &mut RunSink {
+        &mut self.sink
     }
 
-    /// Returns when the sink has the job's last event and its last report.
-    fn follow(
-        &mut self,
-        translator: &mut Translator,
-        mut testbed: Option<&mut Testbed>,
-    ) -> Result<(), Failure> {
-        let (sender, updates) = crossbeam_channel::unbounded();
-        follow::events(self.client.clone(), self.id.clone(), sender.clone());
-        follow::reports(self.client.clone(), self.id.clone(), sender);
-        let (mut open_streams, mut next_tick) = (2, Instant::now());
-        // This machine's clock may differ from the controller's, so the run's time counts on from its latest event.
-        let mut latest = (Duration::ZERO, Instant::now());
-        let mut delivery = Delivery::default();
-        while open_streams > 0 {
-            match updates.recv_deadline(next_tick) {
-                Ok(JobUpdate::Event(event)) => {
-                    delivery.add(&event.what);
-                    for event in translator.event(event) {
-                        self.sink.publish(&event);
-                    }
-                }
-                Ok(JobUpdate::Report(report)) => self.publish_report(translator, report),
-                Ok(JobUpdate::EventsEnd | JobUpdate::LinesEnd) => open_streams -= 1,
-                Ok(JobUpdate::Failed(failure)) => return Err(failure),
-                Ok(JobUpdate::ControllerLost(why)) => print_status(&format!("{why}; retrying")),
-                Ok(JobUpdate::Line(_) | JobUpdate::ControllerBack | JobUpdate::Interrupt) | Err(_) => {}
-            }
-            if Instant::now() >= next_tick {
-                next_tick = Instant::now() + TICK_INTERVAL;
-                if self.sink.state().latest() > latest.0 {
-                    latest = (self.sink.state().latest(), Instant::now());
-                }
-                self.tick(latest.0 + latest.1.elapsed())?;
-                if !self.run.output.quiet
-                    && let Some(text) = delivery.progress(&self.client, &self.id)
-                {
-                    match self.sink.bar() {
-                        Some(bar) => bar.suspend(|| print_status(&text)),
-                        None => print_status(&text),
-                    }
-                }
-                if let Some(testbed) = &mut testbed {
-                    testbed.restart_ended()?;
-                    let now = latest.0 + latest.1.elapsed();
-                    let is_out_of_time = testbed.time_left() == Some(Duration::ZERO);
-                    if is_out_of_time && self.sink.stop(StopCause::TimeLimit, now) {
-                        let text = format!(
-                            "the run was stopped after {} s, ahead of the allocation's time limit",
-                            now.as_secs()
-                        );
-                        translator.outcome.mishaps.push(text.clone());
-                        self.sink.depart(Departure::flaw(Cause::Machine, text));
-                    }
-                    if is_out_of_time || testbed.splayd_count() == 0 {
-                        self.kill();
-                    }
-                }
-            }
+    fn update(&mut self, update: &JobUpdate) -> Result<ControlFlow<()>, Failure> {
+        match update {
+            JobUpdate::Report(report) => self.add_report(&report.what),
+            JobUpdate::ControllerLost(why) => print_status(&format!("{why}; retrying")),
+            _ => {}
         }
-        // The job has ended by itself before the next tick could stop it.
-        if let Some(cause) = self.sink.wanted_stop() {
-            self.sink.stop(cause, self.sink.state().latest());
-        }
-        Ok(())
+        Ok(ControlFlow::Continue(()))
     }
 
-    fn publish_report(&mut self, translator: &mut Translator, report: JobReport) {
-        if let ReportKind::Loaded { module } = &report.what {
-            // `require "a"` and `require "a.init"` can load the same file.
-            let files = module_files(module);
-            code::confirm(|file| {
-                file.module.iter().flat_map(|name| module_files(name)).any(|name| files.contains(&name))
-            });
-        }
-        self.conditions.add(&report.what);
-        self.files.add(&report.what);
-        if let Some(event) = translator.report(report) {
-            self.sink.publish(&event);
-        }
-    }
-
-    fn tick(&mut self, now: Duration) -> Result<(), Failure> {
+    fn tick(&mut self, now: Option<Duration>) -> Result<ControlFlow<()>, Failure> {
         let interrupted = self.is_interrupted()?.then_some(StopCause::Interrupted);
+        let Some(now) = now else {
+            if interrupted.is_none() {
+                return Ok(ControlFlow::Continue(()));
+            }
+            self.kill();
+            return Ok(ControlFlow::Break(()));
+        };
         if let Some(cause) = self.sink.wanted_stop().or(interrupted) {
             self.sink.stop(cause, now);
             // A job that stops at its time limit keeps its grace time.
@@ -228,7 +146,49 @@ impl FollowedJob<'_> {
         }
         self.sink.tick(now);
         self.sink.caught_up();
+        self.tend_testbed(now)?;
+        Ok(ControlFlow::Continue(()))
+    }
+
+    fn show_delivery(&mut self, text: &str) {
+        match self.sink.bar() {
+            _ if self.run.output.quiet => {}
+            Some(bar) => bar.suspend(|| print_status(text)),
+            None => print_status(text),
+        }
+    }
+}
+
+impl FollowedJob<'_> {
+    /// Keeps the processes of the command's own testbed running, and stops the job before its machines are taken away.
+    fn tend_testbed(&mut self, now: Duration) -> Result<(), Failure> {
+        let Some(testbed) = &mut self.testbed else { return Ok(()) };
+        testbed.restart_ended()?;
+        let is_out_of_time = testbed.time_left() == Some(Duration::ZERO);
+        if is_out_of_time && self.sink.stop(StopCause::TimeLimit, now) {
+            let text = format!(
+                "the run was stopped after {} s, ahead of the allocation's time limit",
+                now.as_secs()
+            );
+            self.mishaps.push(text.clone());
+            self.sink.depart(Departure::flaw(Cause::Machine, text));
+        }
+        if is_out_of_time || testbed.splayd_count() == 0 {
+            self.kill();
+        }
         Ok(())
+    }
+
+    fn add_report(&mut self, report: &ReportKind) {
+        if let ReportKind::Loaded { module } = report {
+            // `require "a"` and `require "a.init"` can load the same file.
+            let files = module_files(module);
+            code::confirm(|file| {
+                file.module.iter().flat_map(|name| module_files(name)).any(|name| files.contains(&name))
+            });
+        }
+        self.conditions.add(report);
+        self.files.add(report);
     }
 
     /// Whether the user wants the job stopped. Fails if they only want this command to end.
@@ -318,12 +278,13 @@ impl FollowedJob<'_> {
     }
 
     /// Fetches what only the controller has, writes the summary, and returns the exit status.
-    fn finish(
-        &mut self,
-        mut outcome: JobOutcome,
-        folder: &Results,
-        mut testbed: Option<&mut Testbed>,
-    ) -> Result<u8, Failure> {
+    fn finish(&mut self, mut outcome: JobOutcome, folder: &Results) -> Result<u8, Failure> {
+        // The job has ended by itself before the next tick could stop it.
+        if let Some(cause) = self.sink.wanted_stop() {
+            self.sink.stop(cause, self.sink.state().latest());
+        }
+        outcome.mishaps.append(&mut self.mishaps);
+        let mut testbed = self.testbed.take();
         let mut revive = || testbed.as_deref_mut().map_or(Ok(()), Testbed::restart_ended);
         let job = retry(|| revive().and_then(|()| fetch_job(&self.client, &self.id)))?;
         outcome.end = Some(end_of(&job, &self.conditions));

@@ -7,9 +7,8 @@ use splay_common::program_files::read_program;
 use splay_engines::input::jit::Jit;
 use splay_engines::input::scenario::Scenario;
 use splay_engines::job::spec::{TestbedSpec, job_defaults};
-use splay_engines::run::{self, task::RunTask};
+use splay_engines::run::task::RunTask;
 use splay_machines::Target;
-use splay_model::Limits;
 use splay_model::churn::{ChurnSchedule, NodeAction};
 use splay_model::quantity::{duration_text, size_text};
 use splay_protocol::api::Submit;
@@ -72,7 +71,6 @@ fn refuse_local_options(task: &RunTask) -> Result<(), Failure> {
 }
 
 fn submission(spec: &TestbedSpec, scenario: &Scenario) -> Result<Submission, Failure> {
-    let real = &spec.engine.real;
     let schedule = scenario.schedule();
     let events = schedule.as_ref().map(ChurnSchedule::events).unwrap_or_default();
     // A job has one grace time, for leaves and for its end. A local run gives none at its end.
@@ -83,32 +81,12 @@ fn submission(spec: &TestbedSpec, scenario: &Scenario) -> Result<Submission, Fai
         note("if the program has job.on_stop, it also runs at the end of --for, unlike in a local run");
     }
     let defaults = job_defaults();
-    let mut job = Submission {
-        name: spec.name.clone(),
-        instances: spec.instances,
-        list_type: spec.common.list_type(),
-        list_size: spec.common.list_size.unwrap_or(0),
-        limits: Limits {
-            max_memory_bytes: spec.common.max_memory_bytes.unwrap_or(defaults.limits.max_memory_bytes),
-            slice_milliseconds: real.slice.0.unwrap_or(MAX_SLICE).as_millis() as u32,
-            ports: spec.common.ports_per_instance(),
-            ..defaults.limits
-        },
-        strict: true,
-        max_time: spec.common.deadline().as_secs_f64().min(defaults.max_time),
-        grace_time: if has_leaves { spec.common.grace.as_secs_f64() } else { 0.0 },
-        arguments: spec.common.arguments.clone(),
-        churn: scenario.churn.as_ref().map(|churn| churn.trace.to_string()),
-        topology_places: real.topology_places,
-        private: real.public.then_some(false),
-        seed: Some(spec.seed().number),
-        ..defaults
-    };
-    job.add_groups(&spec.groups);
-    job.emulation.cores = spec.common.cores;
-    job.emulation.set_queues(real.queues.queues());
-    job.topology = run::placed_topology(spec, real)?.map(|placed| placed.submit(&mut job.emulation));
-    scenario.submit_faults(&mut job, spec.instances, spec.seed())?;
+    let longest = defaults.max_time;
+    let mut job = spec.submission(scenario, Submission { strict: true, ..defaults })?;
+    job.max_time = job.max_time.min(longest);
+    if !has_leaves {
+        job.grace_time = 0.0;
+    }
     // A running job gets no more seats, so it reserves those for the instances of a lost machine.
     job.factor = if job.churn.is_some() { 2.0 } else { 1.0 };
     Ok(job)

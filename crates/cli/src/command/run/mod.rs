@@ -1,8 +1,6 @@
 //! `splay run`. With `--on`, the run is the job of a temporary testbed, and its reports go to the same sink as those of a local run.
 
-mod audit;
 mod counters;
-mod events;
 mod files;
 mod follow;
 mod job;
@@ -20,7 +18,6 @@ use splay_machines::{MachineArgs, NetworkArgs, Servers, Target};
 use splay_reporters::warnings::{note, warn};
 
 use crate::testbed::up::{Seats, Testbed, TestbedPlan};
-pub use audit::audit_job;
 pub use follow::JobRun;
 pub use samples::print_samples;
 

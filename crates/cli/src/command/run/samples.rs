@@ -10,11 +10,11 @@ use splay_model::departure::DepartureKind;
 use splay_report::Sample;
 use splay_report::event::{EventKind, rounded_seconds};
 
-use super::audit::read;
-use super::events::Translator;
 use crate::testbed::client::Client;
+use crate::testbed::events::Translator;
+use crate::testbed::fetch_job;
+use crate::testbed::follow::{self, JobUpdate};
 use crate::testbed::missing_results::STATUS_MISSING_RESULTS;
-use crate::testbed::{fetch_job, follow};
 
 pub fn print_samples(client: Client, id: &str) -> Result<ExitCode, Failure> {
     let job = fetch_job(&client, id)?;
@@ -27,10 +27,18 @@ pub fn print_samples(client: Client, id: &str) -> Result<ExitCode, Failure> {
         return Err(Failure::Testbed(format!("the samples of job {id} have been removed")));
     }
     let mut translator = Translator::new(start, job.summary.instances, None);
-    let events = read(&Arc::new(client), id, follow::reports, &mut translator).map_err(Failure::Testbed)?;
+    let (sender, updates) = crossbeam_channel::unbounded();
+    follow::reports(Arc::new(client), id.to_owned(), sender);
     let mut losses = job.logs.losses();
     let mut all = Vec::new();
-    for event in events {
+    for update in updates {
+        let report = match update {
+            JobUpdate::Report(report) => report,
+            JobUpdate::Failed(failure) => return Err(Failure::Testbed(failure.to_string())),
+            JobUpdate::ControllerLost(why) => return Err(Failure::Testbed(why)),
+            _ => continue,
+        };
+        let Some(event) = translator.report(report) else { continue };
         match event.what {
             EventKind::Measured { samples } => all.extend(samples),
             EventKind::Departure { departure, .. } if departure.kind == DepartureKind::MissingResults => {

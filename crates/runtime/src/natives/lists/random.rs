@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use splay_model::seed::SplitMix64;
 
 use super::clock_seed::is_from_clock;
-use crate::host::{ProgramSeed, Event, EventKind};
+use crate::host::{Event, EventKind, ProgramSeed};
 use crate::native;
 use crate::vm::raw::layout::RandomState;
 use crate::vm::{Ctx, LuaType, NativeError, NativeFunction, REGISTRY, Return, Stack};

@@ -3,7 +3,7 @@
 use splay_drivers::system::file_system::FileSystem;
 use splay_model::departure::{Cause, Departure};
 
-use crate::host::{CallStep, OutputStream, Event, EventKind, Sample};
+use crate::host::{CallStep, Event, EventKind, OutputStream, Sample};
 use crate::vm::ctx::Ctx;
 use crate::vm::running::spending::HeldOutput;
 
@@ -37,7 +37,10 @@ impl Ctx {
     pub fn depart(&self, topic: &str, departure: impl FnOnce() -> Departure) {
         if self.totals.is_new_topic(topic) {
             let (instance, at) = (self.number, self.driver.borrow().wall());
-            self.report(Event { at, what: EventKind::Departure { instance, departure: Box::new(departure()) } });
+            self.report(Event {
+                at,
+                what: EventKind::Departure { instance, departure: Box::new(departure()) },
+            });
         }
     }
 

@@ -12,7 +12,7 @@ use super::requests::{ThreadEnd, ThreadOutcome};
 use super::schedule::Postponed;
 use super::steps::Effect;
 use crate::BUILTINS;
-use crate::host::{EndReason, InstanceMode, NO_FAILURE, Event, EventKind};
+use crate::host::{EndReason, Event, EventKind, InstanceMode, NO_FAILURE};
 use crate::memory::caught;
 use crate::vm::ctx::{Ctx, MainChunk, Running, TimerTarget};
 use crate::vm::parts::MAIN_THREAD;
@@ -282,7 +282,10 @@ impl Ctx {
         let others = self.threads().borrow().live() > 1 || self.activities.get() > 0;
         let lives_on = self.tasks().first_thread.get() == Some(id) && others;
         let message = message.to_owned();
-        self.report(Event { at, what: EventKind::ThreadDied { instance: self.number, error, message, cut, lives_on } });
+        self.report(Event {
+            at,
+            what: EventKind::ThreadDied { instance: self.number, error, message, cut, lives_on },
+        });
     }
 
     /// Text of the error object on top of a dead coroutine, on which nothing can be called.

@@ -16,7 +16,7 @@ use splay_scheduler::processor::{Cost, Done, Processor, SpendNumber};
 use splay_scheduler::threads::ThreadId;
 
 use super::steps::Effect;
-use crate::host::{OutputStream, Event, EventKind, Sample};
+use crate::host::{Event, EventKind, OutputStream, Sample};
 use crate::vm::ctx::Running;
 use crate::vm::{Ctx, Instance};
 

@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn a_program_without_a_header_has_the_defaults() {
-        assert_eq!(read("print(1)").unwrap(), Submission::default());
+        assert_eq!(read("print(1)").unwrap(), Submission { name: "x".into(), ..Submission::default() });
     }
 
     #[test]

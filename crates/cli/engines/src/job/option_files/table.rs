@@ -135,7 +135,7 @@ mod tests {
         }
         let direct = ["near", "udp_drop_per_million", "slice_milliseconds"];
         for name in names.iter().filter(|name| !direct.contains(&name.as_str())) {
-            assert!(super::super::keys().contains(&name.as_str()), "{name}");
+            assert!(super::super::keys().iter().any(|(key, _)| key == name), "{name}");
         }
     }
 }

@@ -1,21 +1,16 @@
 //! The options that limit what each instance of a job may use.
 
-use std::time::Duration;
-
 use clap::Args;
 use splay_model::Limits;
-use splay_model::quantity::{positive_duration, size, size_limit};
+use splay_model::quantity::size_limit;
 
 use super::set;
-use super::values::whole;
+use crate::input::numbers::whole;
 use crate::input::options::options;
 
 options! {
     #[derive(Debug, Clone, Default, Args)]
     pub struct LimitOptions {
-        /// Limit each instance's Lua memory [default: 20MiB].
-        #[arg(long = "memory", value_name = "SIZE", value_parser = size)]
-        pub max_memory_bytes: Option<u64>,
         /// Limit the total size of each instance's files [default: 64MiB].
         #[arg(long = "max-disk", value_name = "SIZE", value_parser = size_limit, hide_short_help = true)]
         pub max_disk_bytes: Option<u64>,
@@ -49,9 +44,6 @@ options! {
         /// Limit each instance to N TCP sockets and N UDP sockets [default: 1024].
         #[arg(long, value_name = "N", value_parser = whole::<u32>, hide_short_help = true)]
         pub max_sockets: Option<u32>,
-        /// Kill any thread that runs this long without yielding [default: 10s].
-        #[arg(long, value_name = "TIME", value_parser = positive_duration, hide_short_help = true)]
-        pub slice: Option<Duration>,
         /// Limit each instance to P thousandths of a CPU core [default: no limit].
         #[arg(long, value_name = "P", value_parser = whole::<u32>, hide_short_help = true)]
         pub cpu_permille: Option<u32>,
@@ -64,14 +56,8 @@ options! {
     }
 }
 
-/// Rounds up, so that a short time doesn't become 0.
-fn milliseconds(time: Duration) -> u32 {
-    u32::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u32::MAX)
-}
-
 impl LimitOptions {
     pub(super) fn apply(self, limits: &mut Limits) {
-        set(&mut limits.max_memory_bytes, self.max_memory_bytes);
         set(&mut limits.max_disk_bytes, self.max_disk_bytes);
         set(&mut limits.max_files, self.max_files);
         set(&mut limits.max_file_descriptors, self.max_file_descriptors);
@@ -82,7 +68,6 @@ impl LimitOptions {
         set(&mut limits.job_send_bytes_per_second, self.job_send_bytes_per_second);
         set(&mut limits.job_receive_bytes_per_second, self.job_receive_bytes_per_second);
         set(&mut limits.max_sockets, self.max_sockets);
-        set(&mut limits.slice_milliseconds, self.slice.map(milliseconds));
         set(&mut limits.cpu_permille, self.cpu_permille);
         set(&mut limits.traffic_threads, self.traffic_threads);
         set(&mut limits.max_log_bytes, self.max_log_bytes);

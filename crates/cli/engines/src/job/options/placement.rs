@@ -7,7 +7,8 @@ use splay_model::quantity::{duration, size};
 use splay_protocol::submission::{Filters, Near, Submission};
 
 use super::set;
-use super::values::{future_time, host_mask, non_empty, region, start_time, whole, within};
+use super::values::{future_time, host_mask, non_empty, region, start_time, within};
+use crate::input::numbers::whole;
 use crate::input::options::options;
 
 options! {

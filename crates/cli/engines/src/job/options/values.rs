@@ -1,12 +1,5 @@
 //! Parses the values of a job's options.
 
-use std::str::FromStr;
-
-use splay_model::ListType;
-use splay_model::queues::is_fifo;
-use splay_model::topology::Generator;
-use splay_protocol::submission::PlaceOrder;
-
 /// The codes are those of the original SPLAY. Elsewhere, two letters mean a country.
 pub const CONTINENTS: [(&str, &str); 6] = [
     ("af", "africa"),
@@ -16,21 +9,6 @@ pub const CONTINENTS: [(&str, &str); 6] = [
     ("oc", "oceania"),
     ("sa", "south-america"),
 ];
-
-pub fn whole<N: FromStr>(text: &str) -> Result<N, String> {
-    match text.parse() {
-        Ok(number) => Ok(number),
-        Err(_) if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) => {
-            Err(format!("{text} is too large"))
-        }
-        Err(_) => Err(format!("`{text}` is not a whole number")),
-    }
-}
-
-pub fn positive<N: FromStr + Default + PartialEq>(text: &str) -> Result<N, String> {
-    let number: N = whole(text)?;
-    if number == N::default() { Err("must be at least 1".to_owned()) } else { Ok(number) }
-}
 
 pub fn within(least: f64, most: f64) -> impl Fn(&str) -> Result<f64, String> + Clone {
     move |text| match text.parse::<f64>() {
@@ -54,33 +32,6 @@ pub fn non_empty(text: &str) -> Result<String, String> {
 
 pub fn variable(text: &str) -> Result<String, String> {
     if text.contains('=') { Ok(text.to_owned()) } else { Err(format!("`{text}` is not NAME=VALUE")) }
-}
-
-pub fn list_type(text: &str) -> Result<ListType, String> {
-    match text.to_ascii_lowercase().as_str() {
-        "head" => Ok(ListType::Head),
-        "random" => Ok(ListType::Random),
-        _ => Err(format!("`{text}` is neither head nor random")),
-    }
-}
-
-pub fn place_order(text: &str) -> Result<PlaceOrder, String> {
-    match text.to_ascii_lowercase().as_str() {
-        "auto" => Ok(PlaceOrder::Auto),
-        "ordered" => Ok(PlaceOrder::Ordered),
-        "shuffled" => Ok(PlaceOrder::Shuffled),
-        _ => Err(format!("`{text}` is not auto, ordered or shuffled")),
-    }
-}
-
-pub fn latency(text: &str) -> Result<String, String> {
-    Generator::of_latency(text)?;
-    Ok(text.to_owned())
-}
-
-pub fn discipline(text: &str) -> Result<String, String> {
-    is_fifo(text)?;
-    Ok(text.to_owned())
 }
 
 pub fn host_mask(text: &str) -> Result<String, String> {

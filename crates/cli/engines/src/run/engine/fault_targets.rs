@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 
-use splay_runtime::host::{InstanceNumber, Event, EventKind};
+use splay_runtime::host::{Event, EventKind, InstanceNumber};
 use splay_runtime::worker::Selection;
 
 /// Live nodes at the beginning of each fault, shared by the workers of one run.
@@ -53,7 +53,9 @@ impl FaultTargets {
 
     /// Updates the live nodes from a worker's report.
     pub(super) fn update(&self, report: &Event) {
-        let (EventKind::Started { instance, .. } | EventKind::Ended { instance, .. }) = &report.what else { return };
+        let (EventKind::Started { instance, .. } | EventKind::Ended { instance, .. }) = &report.what else {
+            return;
+        };
         let mut state = self.state();
         state.listed = None;
         match report.what {
@@ -110,7 +112,8 @@ mod tests {
     #[test]
     fn all_workers_get_the_live_nodes_of_the_first() {
         let targets = FaultTargets::default();
-        let started = |instance| targets.update(&Event { at: Duration::ZERO, what: EventKind::Started { instance } });
+        let started =
+            |instance| targets.update(&Event { at: Duration::ZERO, what: EventKind::Started { instance } });
         started(2);
         started(1);
         assert_eq!(targets.live_at_start(0), [1, 2]);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use splay_model::churn::{ChurnEvent, ChurnSchedule, NodeAction};
 use splay_model::departure::{Cause, Departure, DepartureKind};
-use splay_protocol::api::{JobEvent, JobEventKind, JobState, TIME_LIMIT, scheduled_event};
+use splay_protocol::api::{JobEvent, JobEventKind, JobState, KillCause, scheduled_event};
 use splay_protocol::job_reports::{JobReport, ReportKind, SentRow};
 use splay_protocol::session::{Ending, OwnEnd, UsageTotals};
 use splay_report::event::{Event, EventKind, StopCause};
@@ -16,7 +16,7 @@ use splay_reporters::run_state::JobOutcome;
 
 pub struct Translator {
     /// Start of the job, in seconds since 1970.
-    start: f64,
+    pub start: f64,
     instances: u32,
     pub time_limit: Option<Duration>,
     schedule: Option<ChurnSchedule>,
@@ -54,7 +54,9 @@ impl Translator {
                 kinds.extend(self.churn_event(position, step, late_ms, false));
                 kinds.push(EventKind::Ended { instance: position, ending, usage, drawn: 0 });
             }
-            JobEventKind::State { state: JobState::Stopping, why } if why.starts_with(TIME_LIMIT) => {
+            JobEventKind::State {
+                state: JobState::Stopping, kill_cause: Some(KillCause::TimeLimit), ..
+            } => {
                 // The machines stop on time even if the controller is suspended.
                 at = self.time_limit.unwrap_or(at);
                 kinds.push(EventKind::Stopping { cause: StopCause::TimeLimit });
@@ -75,7 +77,7 @@ impl Translator {
                     self.outcome.machines.insert(from);
                 }
             }
-            JobEventKind::Note { text } => kinds.push(departed(0, departure_of_note(&text))),
+            JobEventKind::Note { text, flaw } => kinds.push(departed(0, departure_of_note(&text, flaw))),
         }
         kinds.into_iter().map(|what| Event { at, what }).collect()
     }
@@ -132,13 +134,9 @@ impl Translator {
                     if kind == "err" || kind == "system" { OutputStream::Err } else { OutputStream::Out };
                 EventKind::Output { instance, stream, level: 0, line: text.into_bytes() }
             }
-            ReportKind::ThreadDied { error, message, cut, lives_on } => EventKind::ThreadDied {
-                instance,
-                error,
-                message,
-                cut,
-                lives_on,
-            },
+            ReportKind::ThreadDied { error, message, cut, lives_on } => {
+                EventKind::ThreadDied { instance, error, message, cut, lives_on }
+            }
             ReportKind::Violated { name, message } => {
                 EventKind::Violated { instance: Some(instance), name, message }
             }
@@ -223,7 +221,7 @@ fn usage_of(usage: UsageTotals) -> ResourceUsage {
 mod tests {
     use splay_import::churn::expand_schedule;
     use splay_model::seed::Seed;
-    use splay_protocol::api::{CHURN_NOT_KEPT, EXTRA_STEP_BITS, NO_SEAT};
+    use splay_protocol::api::{ChurnFlaw, EXTRA_STEP_BITS};
 
     use super::*;
 
@@ -244,17 +242,16 @@ mod tests {
 
     #[test]
     fn churn_that_was_not_kept_is_a_flaw_but_lateness_blames_no_machine() {
-        for departure in [
-            Departure::flaw(Cause::Machine, format!("{CHURN_NOT_KEPT}: {NO_SEAT} 2 instances")),
-            Departure::flaw(Cause::Unknown, format!("{CHURN_NOT_KEPT}: an event was 9 s late")),
-            Departure::flaw(Cause::Unknown, format!("{CHURN_NOT_KEPT}: 1 instance missed events")),
-            Departure::warning(Cause::Unknown, "another note"),
+        for (flaw, departure) in [
+            (Some(ChurnFlaw::NoSeat), Departure::flaw(Cause::Machine, "no seat for 2 instances")),
+            (Some(ChurnFlaw::MissedEvents), Departure::flaw(Cause::Unknown, "an event was 9 s late")),
+            (None, Departure::warning(Cause::Unknown, "another note")),
         ] {
             let mut translator = Translator::new(0.0, 1, None);
             let events = translator.event(JobEvent {
                 number: 1,
                 at: 1.0,
-                what: JobEventKind::Note { text: departure.to_string() },
+                what: JobEventKind::Note { text: departure.to_string(), flaw },
             });
             assert_eq!(events[0].what, departed(0, departure));
         }
