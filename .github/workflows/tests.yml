@@ -25,7 +25,7 @@ jobs:
     uses: ./.github/workflows/steps.yml
     with:
       machine: ${{ matrix.machine }}
-      steps: programs quick-tests slow-tests api pages readme package
+      steps: quick-tests slow-tests api pages readme package
 
   lab:
     strategy:
