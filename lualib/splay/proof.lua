@@ -125,7 +125,7 @@ function M.after_faults()
   return left ~= nil
 end
 
---- Returns how long the packet loss set with `--loss` and `--loss-burst` can stall a TCP
+--- Returns how long the loss that a simulation's `--loss` and `--loss-burst` set can stall a TCP
 --- connection. Add it to any time limit in your property. TCP doubles its timeout after each loss,
 --- so the result is 7 s at 1% loss. Bursts of loss can raise it to 925 s, when TCP gives up.
 ---

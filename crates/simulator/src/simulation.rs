@@ -518,6 +518,20 @@ fn note(recorder: &mut Recorder, report: &Event) {
             recorder.record(since(*at), EntryKind::Ended, *instance, &[recorded_part(text.as_bytes())]);
         }
         // These are no data between the instance and its world. The effects of a limit are recorded.
-        _ => {}
+        EventKind::Counted { .. }
+        | EventKind::Sent { .. }
+        | EventKind::Limit { .. }
+        | EventKind::Seeded { .. }
+        | EventKind::Departure { .. }
+        | EventKind::Layer { .. }
+        | EventKind::Viewed { .. }
+        | EventKind::Checked { .. }
+        | EventKind::Call { .. } => {}
+        // No worker emits these.
+        EventKind::Violated { .. }
+        | EventKind::Churn { .. }
+        | EventKind::Fault { .. }
+        | EventKind::Stopping { .. }
+        | EventKind::WorkerBroke { .. } => {}
     }
 }

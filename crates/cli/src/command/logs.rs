@@ -204,7 +204,7 @@ fn follow(
                 fetched::confirm(&client, &args.id, fetched::CHECKS);
                 return Ok(ExitCode::SUCCESS);
             }
-            JobUpdate::Failed(failure) => return Err(failure),
+            JobUpdate::Failed(failure) | JobUpdate::ReportsFailed(failure) => return Err(failure),
             JobUpdate::Interrupt => {
                 out.flush()?;
                 return Ok(ExitCode::from(STATUS_INTERRUPTED));

@@ -196,6 +196,7 @@ pub struct ResubmitArgs {
 
 pub fn resubmit(args: ResubmitArgs) -> Result<ExitCode, Failure> {
     let client = args.target.client()?;
+    check_submitter(RELEASE, &client.get::<Health>("/health")?.version).map_err(Failure::Usage)?;
     let path = format!("/jobs/{}/resubmit", path_segment(&job_names::find(&client, &args.id)?));
     let submitted: Submitted = client.send("POST", &path, &serde_json::json!({}))?;
     let options = WatchOptions { check_time: args.check_time, ..args.stay.options(args.target.json) };

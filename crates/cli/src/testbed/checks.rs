@@ -6,7 +6,7 @@ use splay_common::failure::Failure;
 use splay_engines::report::layer_members::OverlapCheck;
 use splay_engines::report::layer_settings::UnreadSettings;
 use splay_model::groups::Groups;
-use splay_protocol::api::Job;
+use splay_protocol::api::{Job, JobState};
 use splay_protocol::job_reports::{JobReport, ReportKind};
 use splay_report::checks::Checks;
 use splay_reporters::conditions::Conditions;
@@ -23,6 +23,11 @@ pub fn fetch(
     job: &Job,
     check_time: Option<Duration>,
 ) -> Result<(Checks, Conditions), Failure> {
+    if job.summary.state == JobState::Killed && job.summary.kill_cause.is_none() {
+        // Without the cause, a state that the job never reached would pass as unchecked.
+        let message = "the controller's release doesn't say why a job was killed; upgrade it, or use its release of splay";
+        return Err(Failure::Testbed(message.to_owned()));
+    }
     let mut stream = client.stream(&format!("/jobs/{}/checks", path_segment(&job.summary.id)), &[])?;
     let instances = job.summary.instances;
     let groups = Groups::of_environment(&job.submission.environment, instances);

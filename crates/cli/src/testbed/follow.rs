@@ -34,6 +34,8 @@ pub enum JobUpdate {
     /// No more lines follow.
     LinesEnd,
     ReportsEnd,
+    /// Like `Failed`, for the reports.
+    ReportsFailed(Failure),
     /// Attempts ended: the error is permanent.
     Failed(Failure),
     Interrupt,
@@ -125,7 +127,7 @@ pub fn reports(client: Arc<Client>, id: String, updates: Sender<JobUpdate>) {
             report.what != ReportKind::End && updates.send(JobUpdate::Report(report)).is_ok()
         };
         let read = read_until_over(&client, None, &updates, &mut String::new(), open, handle);
-        let _ = updates.send(read.map_or_else(JobUpdate::Failed, |()| JobUpdate::ReportsEnd));
+        let _ = updates.send(read.map_or_else(JobUpdate::ReportsFailed, |()| JobUpdate::ReportsEnd));
     });
 }
 

@@ -14,6 +14,7 @@ use splay_import::churn::expand_schedule;
 use splay_model::seed::Seed;
 use splay_protocol::api::{JobEvent, JobEventKind, JobState};
 use splay_protocol::submission::Submission;
+use splay_report::Event;
 use splay_reporters::RunSink;
 use splay_reporters::run_state::JobOutcome;
 
@@ -30,9 +31,13 @@ const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The command that follows a job. A break ends the following, but not the job.
 pub trait Observer {
-    fn sink(&mut self) -> &mut RunSink;
+    /// Takes an event for the command's sink. Those of one stream are in order, but one stream can be ahead of the other.
+    fn publish(&mut self, event: Event);
 
-    /// Sees each update before the sink does.
+    /// The reports can't be read any further. An error ends the command.
+    fn lose_reports(&mut self, failure: Failure) -> Result<(), Failure>;
+
+    /// Sees each update before it becomes an event.
     fn update(&mut self, update: &JobUpdate) -> Result<ControlFlow<()>, Failure>;
 
     /// `now` is the time of the run; `None`: the job hasn't started.
@@ -113,6 +118,7 @@ impl Follower {
         }
         let mut open = streams;
         let mut are_events_open = true;
+        let mut is_away = false;
         let mut last_update = Instant::now();
         let mut next_tick = Instant::now();
         let mut delivery = Delivery::default();
@@ -122,21 +128,31 @@ impl Follower {
         {
             if let Ok(update) = self.updates.recv_deadline(next_tick) {
                 last_update = Instant::now();
-                if observer.update(&update)?.is_break() {
+                // Each stream notices an outage by itself.
+                let is_news = match update {
+                    JobUpdate::ControllerLost(_) => !std::mem::replace(&mut is_away, true),
+                    JobUpdate::ControllerBack => std::mem::take(&mut is_away),
+                    _ => true,
+                };
+                if is_news && observer.update(&update)?.is_break() {
                     return Ok(Followed::Partly);
                 }
                 match update {
                     JobUpdate::Event(event) => {
                         delivery.add(&event.what);
-                        self.publish(event, observer.sink());
+                        self.add_event(event, observer);
                     }
                     JobUpdate::Report(report) => {
                         if let Some(event) = self.translator.report(report) {
-                            observer.sink().publish(&event);
+                            self.publish(event, observer);
                         }
                     }
                     JobUpdate::EventsEnd => are_events_open = false,
                     JobUpdate::ReportsEnd => open.reports = false,
+                    JobUpdate::ReportsFailed(failure) => {
+                        open.reports = false;
+                        observer.lose_reports(failure)?;
+                    }
                     JobUpdate::LinesEnd => open.lines = false,
                     JobUpdate::Failed(failure) => return Err(failure),
                     _ => {}
@@ -146,10 +162,11 @@ impl Follower {
                 continue;
             }
             next_tick = Instant::now() + TICK_INTERVAL;
-            if streams.reports && self.early.is_some() && self.state >= JobState::Starting {
-                self.try_start(client, id, observer.sink())?;
+            let may_have_started = self.state >= JobState::Starting || !are_events_open;
+            if streams.reports && self.early.is_some() && may_have_started {
+                self.try_start(client, id, observer)?;
             }
-            let now = self.now(observer.sink());
+            let now = self.early.is_none().then(|| self.latest.0 + self.latest.1.elapsed());
             if observer.tick(now)?.is_break() {
                 return Ok(Followed::Partly);
             }
@@ -160,7 +177,7 @@ impl Follower {
         Ok(Followed::ToEnd { outcome: self.translator.outcome, has_all_lines: !open.lines })
     }
 
-    fn publish(&mut self, event: JobEvent, sink: &mut RunSink) {
+    fn add_event(&mut self, event: JobEvent, observer: &mut impl Observer) {
         if let JobEventKind::State { state, .. } = event.what {
             self.state = state;
         }
@@ -168,14 +185,19 @@ impl Follower {
             Some(early) => early.push(event),
             None => {
                 for event in self.translator.event(event) {
-                    sink.publish(&event);
+                    self.publish(event, observer);
                 }
             }
         }
     }
 
     /// Begins to publish, if the controller knows the time of the start. A job that fails earlier has the reason in its events.
-    fn try_start(&mut self, client: &Arc<Client>, id: &str, sink: &mut RunSink) -> Result<(), Failure> {
+    fn try_start(
+        &mut self,
+        client: &Arc<Client>,
+        id: &str,
+        observer: &mut impl Observer,
+    ) -> Result<(), Failure> {
         let job = match fetch_job(client, id) {
             Ok(job) => job.summary,
             Err(failure) if is_temporary(&failure) => return Ok(()),
@@ -185,19 +207,16 @@ impl Follower {
         self.translator.start = start;
         self.latest.1 = Instant::now();
         for event in self.early.take().into_iter().flatten() {
-            self.publish(event, sink);
+            self.add_event(event, observer);
         }
         follow::reports(client.clone(), id.to_owned(), self.sender.clone());
         Ok(())
     }
 
-    fn now(&mut self, sink: &RunSink) -> Option<Duration> {
-        if self.early.is_some() {
-            return None;
+    fn publish(&mut self, event: Event, observer: &mut impl Observer) {
+        if event.at > self.latest.0 {
+            self.latest = (event.at, Instant::now());
         }
-        if sink.state().latest() > self.latest.0 {
-            self.latest = (sink.state().latest(), Instant::now());
-        }
-        Some(self.latest.0 + self.latest.1.elapsed())
+        observer.publish(event);
     }
 }

@@ -18,8 +18,9 @@ use splay_model::seed::Seed;
 use splay_protocol::api::{InstanceState, Job, JobEvent, JobEventKind, JobState, Kill, LogLine};
 use splay_report::checks::CheckState;
 use splay_report::status::terminal_text;
+use splay_report::{Event, EventKind};
 use splay_reporters::run_state::RunState;
-use splay_reporters::warnings::tell;
+use splay_reporters::warnings::{tell, warn};
 use splay_reporters::{RunSink, job_checks};
 
 use super::client::{Client, path_segment, retry};
@@ -71,6 +72,8 @@ struct JobWatch {
     killed: bool,
     is_interrupted: bool,
     sink: RunSink,
+    /// Nothing shows them before the end, so the sink can get them in the order of their times. `None`: some are missing.
+    events: Option<Vec<Event>>,
     /// The controller's notes that spoil the results.
     flaws: Vec<String>,
     hidden_samples: u64,
@@ -119,6 +122,7 @@ pub fn watch(
         killed: false,
         is_interrupted: false,
         sink,
+        events: Some(Vec::new()),
         flaws: Vec::new(),
         hidden_samples: 0,
     };
@@ -138,8 +142,18 @@ pub fn watch(
 }
 
 impl Observer for JobWatch {
-    fn sink(&mut self) -> &mut RunSink {
-        &mut self.sink
+    fn publish(&mut self, event: Event) {
+        if let Some(events) = &mut self.events
+            && !matches!(event.what, EventKind::Output { .. })
+        {
+            events.push(event);
+        }
+    }
+
+    fn lose_reports(&mut self, failure: Failure) -> Result<(), Failure> {
+        self.events = None;
+        self.bar.suspend(|| warn(&format!("can't tell whether the job runs as asked: {failure}")));
+        Ok(())
     }
 
     fn update(&mut self, update: &JobUpdate) -> Result<ControlFlow<()>, Failure> {
@@ -313,6 +327,11 @@ impl JobWatch {
 
     /// Returns whether one of them is a flaw.
     fn tell_closing_departures(&mut self) -> bool {
+        let Some(mut events) = self.events.take() else { return false };
+        events.sort_by_key(|event| event.at);
+        for event in &events {
+            self.sink.publish(event);
+        }
         let mut departures = self.sink.conclude_audit();
         let state = self.sink.state();
         let closing = state.closing_departures().into_iter().chain(state.kinds().departures());

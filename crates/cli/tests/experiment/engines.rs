@@ -98,12 +98,12 @@ fn a_plot_says_when_the_engine_counts_per_node() {
 
 #[test]
 fn each_engine_can_have_keys_of_its_own() {
-    let workspace = measuring("1", "engine = ['sim', 'run']\nloss = '1%'");
+    let workspace = measuring("1", "engine = ['sim', 'run']\nduplicate = '1%'");
     says(&experiment(&workspace, &["run", "e.toml"]).ended(4), "put it in a level of [together.NAME]");
-    let keys = "instances = 2\n[together.where]\nmodel = { loss = '1%' }\nreal = { engine = 'run' }";
+    let keys = "instances = 2\n[together.where]\nmodel = { duplicate = '1%' }\nreal = { engine = 'run' }";
     let workspace = measuring("1", keys);
     experiment(&workspace, &["run", "e.toml"]).ended(0);
-    assert_eq!([column(&workspace, "engine"), column(&workspace, "loss")], [["sim", "run"], ["1%", ""]]);
+    assert_eq!([column(&workspace, "engine"), column(&workspace, "duplicate")], [["sim", "run"], ["1%", ""]]);
 }
 
 #[test]

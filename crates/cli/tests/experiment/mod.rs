@@ -248,10 +248,9 @@ fn every_array_of_slurm_has_all_runs() {
 #[test]
 fn a_key_of_another_engine_is_named_before_the_first_run() {
     let workspace = workspace();
-    workspace.write("calls.toml", &format!("engine = \"testbed\"\nloss = \"5%\"\n{EXPERIMENT}"));
+    workspace.write("calls.toml", &format!("engine = \"testbed\"\nduplicate = \"5%\"\n{EXPERIMENT}"));
     let refused = experiment(&workspace, &["run", "calls.toml"]).ended(4);
-    let message =
-        "calls.toml:2: not supported with engine = \"testbed\": `loss` (line 2) needs engine = \"sim\"\n";
+    let message = "calls.toml:2: not supported with engine = \"testbed\": `duplicate` (line 2) needs engine = \"sim\"\n";
     assert!(refused.err.contains(message), "{refused:#?}");
 }
 

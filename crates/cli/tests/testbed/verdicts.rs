@@ -182,3 +182,17 @@ fn fetching_results_shows_progress_and_outlives_the_controller() {
     let outcome = inside(&workspace, 1, &script).ended(0);
     assert_eq!(outcome.out, "1000000\n", "{outcome:#?}");
 }
+
+#[test]
+#[ignore = "full tier: runs in real time"]
+fn the_words_of_a_kill_never_make_it_a_time_limit() {
+    let workspace = Workspace::with("require 'splay.base' events.run(function() events.sleep(100) end)");
+    let script =
+        "splay kill $(splay submit app.lua --detach --at 2100-01-01) --reason 'it reached its time limit'
+        splay submit app.lua --for 1s --wait >&2
+        splay jobs --json";
+    let outcome = inside(&workspace, 1, script).ended(0);
+    let jobs: Vec<Value> = serde_json::from_str(&outcome.out).unwrap();
+    let causes: Vec<_> = jobs.iter().map(|job| job["kill_cause"].as_str()).collect();
+    assert_eq!(causes, [Some("request"), Some("time_limit")], "{outcome:#?}");
+}

@@ -166,7 +166,7 @@ pub fn verdict(run_state: &RunState, folder: &Path, is_quiet: bool) -> String {
     text
 }
 
-/// The lines about checks that have no verdict, or only a weak one.
+/// The lines about histories that couldn't be checked to their end.
 fn undecided(run_state: &RunState) -> Vec<String> {
     run_state.check_results().undecided().iter().map(ToString::to_string).collect()
 }

@@ -75,9 +75,8 @@ impl LinkOptions {
         self.queueing = queues.is_fifo.then_some(Queueing::Fifo);
     }
 
-    /// The value of `--loss`, as the user has written it.
-    pub fn loss(&self) -> Option<&str> {
-        self.loss.as_ref().map(|loss| loss.text.as_str())
+    pub fn loss(&self) -> Option<f64> {
+        value(&self.loss)
     }
 
     /// Real sockets emulate `--latency` with a topology. Resolving the options again changes nothing.
@@ -87,8 +86,8 @@ impl LinkOptions {
             self.topology =
                 Some(topology.map_err(|problem| Failure::Usage(format!("--latency: {problem}")))?);
         }
-        if let Some(text) = self.loss() {
-            check_share_unit(text).map_err(|problem| Failure::Usage(format!("--loss: {problem}")))?;
+        if let Some(loss) = &self.loss {
+            check_share_unit(&loss.text).map_err(|problem| Failure::Usage(format!("--loss: {problem}")))?;
         }
         self.set_queues(self.queues());
         Ok(())

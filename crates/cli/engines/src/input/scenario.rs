@@ -144,9 +144,9 @@ impl Scenario {
     }
 
     /// Adds `--loss`, which real sockets emulate as a fault that lasts for the whole run.
-    pub fn with_loss(&self, share: Option<&str>) -> Result<Cow<'_, Scenario>, Failure> {
+    pub fn with_loss(&self, share: Option<f64>) -> Result<Cow<'_, Scenario>, Failure> {
         let Some(share) = share else { return Ok(Cow::Borrowed(self)) };
-        let loss = churn::parse_script(&format!("at 0s loss {share}"))
+        let loss = churn::parse_script(&format!("at 0s loss {}%", share * 100.0))
             .map_err(|error| Failure::Usage(format!("--loss: {}", error.message)))?;
         let mut scenario = self.clone();
         match &mut scenario.faults {

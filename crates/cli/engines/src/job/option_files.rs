@@ -77,6 +77,13 @@ impl OptionFile<'_> {
         let id = find_key(key).map_err(|message| self.error(line, message))?;
         let mut later =
             parse(key, id, value).map_err(|problem| self.error(line, format!("`{key}`: {problem}")))?;
+        // Later, an error would name a flag instead of this line.
+        later
+            .real
+            .links
+            .clone()
+            .resolve_for_sockets()
+            .map_err(|failure| self.error(line, failure.to_string()))?;
         resolve_paths(&mut later, self.path);
         self.options.take(id, &later);
         Ok(())

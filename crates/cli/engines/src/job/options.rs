@@ -1,6 +1,6 @@
 //! The options of a job: those of a run over real sockets, and those that only a testbed has.
 //!
-//! A field's name is its key in a program's header and in a `--config` file, and clap derives its flag, help and parser from it.
+//! Each field has a [key](super::option_files::keys) for a program's header and a `--config` file, and clap derives its flag from it.
 //! The [files](super::option_files) are parsed with those same flags, so all three sources accept the same values. An option
 //! that no source has set leaves the submission's default as it is.
 
@@ -10,6 +10,7 @@ pub(super) mod values;
 
 use clap::builder::Resettable;
 use clap::{Arg, Args};
+use splay_model::quantity::positive_duration;
 use splay_protocol::submission::Submission;
 
 use self::limits::LimitOptions;
@@ -17,7 +18,7 @@ use self::placement::PlacementOptions;
 use self::values::{non_empty, variable, within};
 use crate::input::numbers::positive;
 use crate::input::options::{Options, options};
-use crate::run::spec::RealOptions;
+use crate::run::spec::{RealOptions, TimeLimit};
 use crate::spec::Common;
 
 options! {
@@ -72,12 +73,18 @@ fn for_a_job(flag: Arg) -> Arg {
         "size" => flag.value_parser(positive::<u32>),
         "seed" => flag.help("Seed all random choices [default: chosen by the controller]"),
         "time_limit" => flag.help("Stop after this time, such as 60s or 1m30s [default: 10000s]"),
+        "slice" => flag
+            .help("Kill any thread that runs this long without yielding")
+            .value_parser(|text: &str| positive_duration(text).map(|limit| TimeLimit(Some(limit)))),
         // A job always has the sandbox.
         "sandbox" => flag.hide(true),
         // What they need may be in the header.
         "churn_seed" | "topology_places" => flag.requires(Resettable::Reset),
-        "groups" | "list_type" | "list_size" | "latency" | "loss" => flag.hide_short_help(true),
+        "groups" | "list_type" | "list_size" | "faults" | "latency" | "loss" => flag.hide_short_help(true),
         "data_files" => flag.hide_short_help(false),
+        "max_memory_bytes" => {
+            flag.help("Limit each instance's Lua memory [default: 20MiB]").hide_short_help(false)
+        }
         _ => flag,
     }
 }

@@ -86,9 +86,8 @@ impl TestbedSpec {
         }
         set_check_time(&mut job, common.check_time);
 
-        let no_limit = || Failure::Usage("--slice off: a job's threads need a limit".to_owned());
         // Rounding up keeps a short time from becoming 0.
-        let slice = real.slice.0.ok_or_else(no_limit)?.as_nanos().div_ceil(1_000_000);
+        let slice = real.slice.0.expect("a job's flags refuse `off`").as_nanos().div_ceil(1_000_000);
         job.limits.slice_milliseconds = u32::try_from(slice).unwrap_or(u32::MAX);
         job.limits.max_memory_bytes = common.max_memory_bytes.unwrap_or(job.limits.max_memory_bytes);
         job.limits.ports = common.ports_per_instance();

@@ -68,6 +68,7 @@ Ctrl-C stops all instances and writes the summary. Press it again to exit withou
 #[derive(Debug, Clone, Args)]
 #[command(after_help = SHORT_EXAMPLES, after_long_help = after_help())]
 #[command(mut_arg("size", |size| size.value_parser(clap::value_parser!(u32).range(1..=65535))))]
+#[command(mut_arg("loss", |loss| loss.hide_short_help(true)))]
 #[command(mut_arg("seed", |seed| seed.help("Seed math.random and random node lists [default: random, recorded in options.json]")))]
 pub struct RunArgs {
     #[command(flatten)]

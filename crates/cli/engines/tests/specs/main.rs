@@ -42,6 +42,7 @@ const COMMON: Samples = &[
     &["--file=Cargo.toml"],
     &["--ports=1", "--ports=3"],
     &["--topology=regions", "--topology=-odd.gml"],
+    &["--loss=10%"],
     &["--queue=7"],
     &["--queueing=fair", "--queueing=fifo"],
 ];
@@ -50,7 +51,6 @@ const SIM: Samples = &[
     &["--latency=20ms", "--latency=uniform(1ms,90ms) per pair"],
     &["--faults=at 0s twin {2}"],
     &["--jitter=1.23456ms"],
-    &["--loss=10%"],
     &["--loss-burst=2.5"],
     &["--duplicate=0.2"],
     &["--bandwidth=100kbps"],

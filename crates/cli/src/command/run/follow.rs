@@ -115,8 +115,12 @@ struct FollowedJob<'a> {
 }
 
 impl Observer for FollowedJob<'_> {
-    fn sink(&mut self) -> &mut RunSink {
-        &mut self.sink
+    fn publish(&mut self, event: Event) {
+        self.sink.publish(&event);
+    }
+
+    fn lose_reports(&mut self, failure: Failure) -> Result<(), Failure> {
+        Err(failure)
     }
 
     fn update(&mut self, update: &JobUpdate) -> Result<ControlFlow<()>, Failure> {

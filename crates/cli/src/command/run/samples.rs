@@ -34,7 +34,7 @@ pub fn print_samples(client: Client, id: &str) -> Result<ExitCode, Failure> {
     for update in updates {
         let report = match update {
             JobUpdate::Report(report) => report,
-            JobUpdate::Failed(failure) => return Err(Failure::Testbed(failure.to_string())),
+            JobUpdate::ReportsFailed(failure) => return Err(Failure::Testbed(failure.to_string())),
             JobUpdate::ControllerLost(why) => return Err(Failure::Testbed(why)),
             _ => continue,
         };

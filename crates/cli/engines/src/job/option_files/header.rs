@@ -77,6 +77,7 @@ mod tests {
         assert_eq!(wrong("nb_splayds 0"), "2: `nb_splayds`: must be at least 1");
         assert_eq!(wrong("nb_splayds"), "2: `nb_splayds`: has no value");
         assert_eq!(wrong("network_nb_ports 70000"), "2: `network_nb_ports`: 70000 is too large");
+        assert!(wrong("latency 20").starts_with("2: ") && wrong("slice off").starts_with("2: `slice`: "));
         assert_eq!(wrong("factor 11"), "2: `factor`: must be from 1 to 10");
         let open = read("x\n-- BEGIN SPLAY RESSOURCES RESERVATION\n").unwrap_err();
         assert_eq!(open, "2: the reservation header has no line `END SPLAY RESSOURCES RESERVATION`");

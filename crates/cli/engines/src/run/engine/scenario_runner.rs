@@ -88,6 +88,8 @@ struct ScenarioRunner<'a> {
     questions: usize,
     /// This worker has answered the next question, and waits for the others.
     awaits_answers: bool,
+    /// The network has faults from the start, and no instance may send before they apply.
+    awaits_first_faults: bool,
 }
 
 /// Runs the instances of one worker until the scenario is over and none is live, or until a command stops them.
@@ -100,6 +102,7 @@ pub(super) fn run_scenario(
     commands: &Receiver<Command>,
 ) -> std::io::Result<()> {
     let _participation = Participation(&run.targets, share.index);
+    let mut rules = run.config.faults.iter().flat_map(|plan| plan.rules());
     let mut runner = ScenarioRunner {
         share,
         worker,
@@ -113,6 +116,7 @@ pub(super) fn run_scenario(
         fault_changes: 0,
         questions: 0,
         awaits_answers: false,
+        awaits_first_faults: rules.any(|rule| rule.when.start().is_zero() && !rule.fault.is_of_nodes()),
     };
     runner.worker.change_driver(|driver: &mut EmulatedDriver| driver.set_script_time(run.start.elapsed()));
     if runner.run(commands)? { stop_instances(runner.worker, &runner.own) } else { Ok(()) }
@@ -171,6 +175,7 @@ impl ScenarioRunner<'_> {
                 }
                 None => {}
             }
+            self.awaits_first_faults = false;
             let next = self.scenario.next_at().map(|at| at.saturating_sub(self.now()));
             let next = if self.awaits_answers { Some(ANSWER_INTERVAL) } else { next };
             let restart = self.scenario.has_pending_restarts().then_some(RESTART_INTERVAL);
@@ -205,7 +210,9 @@ impl ScenarioRunner<'_> {
 
     /// Lets the first instances run while the last ones are still being started.
     fn step_once(&mut self, commands: &Receiver<Command>) -> std::io::Result<bool> {
-        self.worker.step(Some(Duration::ZERO))?;
+        if !self.awaits_first_faults {
+            self.worker.step(Some(Duration::ZERO))?;
+        }
         Ok(execute_commands(&mut self.worker, commands.try_iter()))
     }
 
