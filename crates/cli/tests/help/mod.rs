@@ -195,7 +195,7 @@ fn options_are_grouped_by_what_they_do() {
         (
             "run",
             "Network",
-            "--first-port --ports --latency --queue --queueing --topology --topology-places --public",
+            "--first-port --ports --latency --loss --queue --queueing --topology --topology-places --public",
         ),
         ("run", "Faults", scripts),
         ("sim", "Network", simulated_network),
@@ -208,7 +208,7 @@ fn options_are_grouped_by_what_they_do() {
         (
             "submit",
             "Network",
-            "--topology --latency --queue --queueing --topology-places --ports --udp-drop-ratio --public",
+            "--topology --latency --loss --queue --queueing --topology-places --ports --udp-drop-ratio --public",
         ),
         // An option without a group would appear here.
         ("run", "Options", "--help"),

@@ -235,7 +235,7 @@ fn a_job_without_a_results_folder_reports_rules() {
 #[ignore = "full tier: runs in real time"]
 fn a_job_that_is_submitted_again_reports_its_rules_too() {
     let workspace = program("events.sleep(0.2) events.exit()");
-    workspace.write("f.faults", "at 3s crash {1}\nat 4s leave {2}\n");
+    workspace.write("f.faults", "at 8s crash {1}\nat 4s leave {2}\n");
     let script = "splay resubmit $(splay submit app.lua -n 2 --for 60 --detach --faults f.faults) --wait";
     let outcome = inside(&workspace, 1, script);
     says(&outcome, "crash {1}`, but the run ended at");

@@ -188,7 +188,7 @@ fn fetching_results_shows_progress_and_outlives_the_controller() {
 fn the_words_of_a_kill_never_make_it_a_time_limit() {
     let workspace = Workspace::with("require 'splay.base' events.run(function() events.sleep(100) end)");
     let script =
-        "splay kill $(splay submit app.lua --detach --at 2100-01-01) --reason 'it reached its time limit'
+        "splay kill $(splay submit app.lua --detach --at 2100-01-01) --reason 'it reached its time limit' >&2
         splay submit app.lua --for 1s --wait >&2
         splay jobs --json";
     let outcome = inside(&workspace, 1, script).ended(0);

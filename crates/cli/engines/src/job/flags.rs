@@ -76,6 +76,11 @@ impl SubmissionFlags {
         self.given.insert("seed");
     }
 
+    pub(super) fn set_environment(&mut self, variables: Vec<String>) {
+        self.values.job.environment = variables;
+        self.given.insert("environment");
+    }
+
     pub fn use_own_testbed(&mut self) {
         self.values.has_own_testbed = true;
         self.given.insert("has_own_testbed");

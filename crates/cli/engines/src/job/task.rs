@@ -48,8 +48,7 @@ impl JobTask {
     pub fn of_parent(text: &str) -> Result<JobTask, String> {
         let mut task: JobTask = task::parse(text).map_err(|error| error.to_string())?;
         let variables = std::env::var(VARIABLES).map_err(|error| format!("{VARIABLES}: {error}"))?;
-        task.flags.values.job.environment =
-            task::parse(&variables).map_err(|error| format!("{VARIABLES}: {error}"))?;
+        task.flags.set_environment(task::parse(&variables).map_err(|error| format!("{VARIABLES}: {error}"))?);
         Ok(task)
     }
 
