@@ -184,7 +184,9 @@ pub struct ResubmitArgs {
     /// The job's ID or the start of it, its name, or `latest` for your last job.
     #[arg(value_name = "JOB")]
     id: String,
-    /// Time limit for checking each history at the end of the job [default: the job's own].
+    /// Time limit for checking each history at the end of the job [default: 1s].
+    ///
+    /// Without this option, a job that was submitted with another limit keeps it.
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     #[arg(help_heading = "Run", hide_short_help = true)]
     check_time: Option<Duration>,

@@ -73,6 +73,7 @@ fn for_a_job(flag: Arg) -> Arg {
         "size" => flag.value_parser(positive::<u32>),
         "seed" => flag.help("Seed all random choices [default: chosen by the controller]"),
         "time_limit" => flag.help("Stop after this time, such as 60s or 1m30s [default: 10000s]"),
+        "ports" => flag.help("Give each instance N consecutive ports [default: 1]"),
         "slice" => flag
             .help("Kill any thread that runs this long without yielding")
             .value_parser(|text: &str| positive_duration(text).map(|limit| TimeLimit(Some(limit)))),
