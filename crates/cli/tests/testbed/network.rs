@@ -129,11 +129,13 @@ fn loss_drops_the_same_share_on_every_engine_from_the_first_packet_on() {
     const PROGRAM: &str = r#"require "splay.base"
         local udp, peer, count = socket.udp(), job.nodes[3 - job.position], 0
         udp:setsockname(job.me.ip, job.me.port)
-        udp:settimeout(2)
+        udp:settimeout(3)
         events.thread(function()
+          -- Where some datagrams should arrive, the receiver must have started.
+          if arg[1] ~= "100%" then events.sleep(1) end
           for number = 1, 1000 do
             udp:sendto("x", peer.ip, peer.port)
-            if number % 20 == 0 then events.sleep(0.02) end
+            if number % 10 == 0 then events.sleep(0.02) end
           end
         end)
         events.run(function()
@@ -142,12 +144,12 @@ fn loss_drops_the_same_share_on_every_engine_from_the_first_packet_on() {
         end)"#;
     let workspace = Workspace::with(PROGRAM);
     let script = "for loss in 100% 0.3; do
-        for command in sim run 'submit --wait'; do splay $command app.lua -n 2 --loss $loss; done
+        for command in sim run 'submit --wait'; do splay $command app.lua -n 2 --loss $loss -- $loss; done
     done";
     let outcome = inside(&workspace, 2, script).ended(0);
     let counts: Vec<u32> =
         outcome.out.lines().filter_map(|line| line.split_once("got ")?.1.parse().ok()).collect();
     assert_eq!((counts.len(), &counts[..6]), (12, &[0; 6][..]), "{outcome:#?}");
-    // The standard deviation is 15, and the first datagrams may come before their receiver has started.
-    assert!(counts[6..].iter().all(|count| (550..790).contains(count)), "{outcome:#?}");
+    // The standard deviation is 15.
+    assert!(counts[6..].iter().all(|count| (610..790).contains(count)), "{outcome:#?}");
 }
