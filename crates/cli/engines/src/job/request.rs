@@ -64,7 +64,10 @@ impl JobRequest {
         let mut expanded = None;
         let mut initial = None;
         if let Some(text) = text {
-            initial = initial_instances(Some(&churn_name), common.size).filter(|_| task.flags.has("size"));
+            // Only `-n` adds nodes to a script. A header's `instances` describes the job without churn.
+            if task.flags.has("size") {
+                initial = initial_instances(Some(&churn_name), common.size);
+            }
             let (text, churn) = complete_churn(&churn_name, text, initial, &common, &sites)?;
             job.churn = Some(text);
             job.instances = common.size;
